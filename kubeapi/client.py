@@ -1,8 +1,10 @@
 """One Kubernetes API server, spoken to as it is: JSON over HTTPS with a client certificate."""
 
 import ssl
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
+from http import HTTPStatus
 from types import TracebackType
 from typing import Any, Self
 
@@ -35,6 +37,16 @@ class KubernetesError(Exception):
         self.causes = causes
         self.said = " ".join(said.split())[:_LONGEST]
         super().__init__(f"the Kubernetes API at {where}: {self.said}")
+
+
+@contextmanager
+def unless_not_found() -> Iterator[None]:
+    """Leave the block without an error where an object is not there."""
+    try:
+        yield
+    except KubernetesError as error:
+        if error.status != HTTPStatus.NOT_FOUND:
+            raise
 
 
 class Client:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from http import HTTPStatus
 
-from kubeapi.client import Client, KubernetesError
+from kubeapi.client import Client, KubernetesError, unless_not_found
 from kubeapi.objects import Object, Reference
 
 NAME = "talos-bootstrap-manifests-inventory"
@@ -20,13 +20,10 @@ def owner(found: Object) -> str:
 
 async def read(client: Client) -> set[Reference]:
     """Return what is in the inventory; nothing where there is none yet."""
-    try:
+    with unless_not_found():
         found = await client.get(f"{_ALL}/{NAME}")
-    except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
-        return set()
-    return set(map(_reference, found.get("data") or ()))
+        return set(map(_reference, found.get("data") or ()))
+    return set()
 
 
 async def write(client: Client, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()) -> None:

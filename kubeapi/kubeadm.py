@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from typing import Any
 
-from kubeapi.client import Client, KubernetesError
+from kubeapi.client import Client, KubernetesError, unless_not_found
 
 _SYSTEM = "/api/v1/namespaces/kube-system"
 _CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")
@@ -36,9 +36,6 @@ async def _list(client: Client, path: str, query: Mapping[str, str], report: Cal
 
 
 async def _config_map(client: Client, name: str) -> dict[str, Any]:
-    try:
+    with unless_not_found():
         return {**await client.get(f"{_SYSTEM}/configmaps/{name}"), "kind": "ConfigMap"}
-    except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
-        return {}
+    return {}

@@ -2,10 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from http import HTTPStatus
 from typing import Any
 
-from kubeapi.client import Client, KubernetesError
+from kubeapi.client import Client, unless_not_found
 
 _NODES = "/api/v1/nodes"
 
@@ -61,10 +60,16 @@ async def nodes(client: Client) -> Iterator[Node]:
 
 
 async def node_at(client: Client, address: str, name: str) -> Node | None:
-    """Return the Node of the machine at an address, else the one of that name, None without either."""
-    found = list(await nodes(client))
-    by_address = [node for node in found if address in node.addresses]
-    return next(iter([*by_address, *(node for node in found if node.name == name)]), None)
+    """Return the Node of the machine at an address, else the one of that name, None without either.
+
+    Nearly always one Node has both. It is asked for first: the list of a large cluster has megabytes.
+    """
+    named = None
+    with unless_not_found():
+        named = Node.of(await client.get(f"{_NODES}/{name}"))
+    if named and address in named.addresses:
+        return named
+    return next((node for node in await nodes(client) if address in node.addresses), named)
 
 
 async def annotate(client: Client, name: str, annotations: Mapping[str, str | None]) -> None:
@@ -81,17 +86,11 @@ async def cordon(client: Client, name: str, owner: str) -> None:
 async def uncordon(client: Client, name: str, owner: str) -> None:
     """Let pods come again, and forget who cordoned it. A Node that is gone needs nothing."""
     patch = {"metadata": {"annotations": {owner: None}}, "spec": {"unschedulable": None}}
-    try:
+    with unless_not_found():
         await client.merge(f"{_NODES}/{name}", patch)
-    except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
 
 
 async def delete(client: Client, name: str) -> None:
     """Delete a Node; its pods are then deleted too. One that is gone needs nothing."""
-    try:
+    with unless_not_found():
         await client.delete(f"{_NODES}/{name}")
-    except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise

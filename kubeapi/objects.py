@@ -2,10 +2,9 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from http import HTTPStatus
 from typing import Any
 
-from kubeapi.client import Client, KubernetesError
+from kubeapi.client import Client, unless_not_found
 
 Object = Mapping[str, Any]
 """An object as the API shows it."""
@@ -68,12 +67,9 @@ class Objects:
 
     async def get(self, path: str) -> Object | None:
         """Return an object, None where there is none."""
-        try:
+        with unless_not_found():
             return await self._client.get(path)
-        except KubernetesError as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
-            return None
+        return None
 
     async def _versions(self, group: str) -> list[str]:
         if not group:

@@ -1,8 +1,6 @@
 """Whether a control plane of Talos's serves a kubeadm cluster as kubeadm's own do: tried, before one of these goes."""
 
-from http import HTTPStatus
-
-from kubeapi import Client, KubernetesError
+from kubeapi import Client, KubernetesError, unless_not_found
 from provider.machine import Machine
 from talosapi import CredentialsError, TalosError
 from talosapi.conditions import Unmet
@@ -65,8 +63,5 @@ async def _secrets(kubeadm: Client, talos: Client, old: Machine, new: Machine) -
 
 
 async def _delete(client: Client) -> None:
-    try:
+    with unless_not_found():
         await client.delete(f"{_SECRETS}/{_TRIAL}")
-    except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise

@@ -2,9 +2,8 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from http import HTTPStatus
 
-from kubeapi import Client, KubernetesError, managers
+from kubeapi import Client, KubernetesError, managers, unless_not_found
 from machinery.secrets import encoded
 from provider.machine import Machine
 from provider.manifests_words import why
@@ -73,11 +72,8 @@ async def _make(token: str, api: Client) -> None:
 
 async def _delete(tokens: Sequence[str], api: Client) -> None:
     for token in tokens:
-        try:
+        with unless_not_found():
             await api.delete(f"{_SECRETS}/{_name(token)}")
-        except KubernetesError as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
 
 
 def _name(token: str) -> str:

@@ -2,10 +2,9 @@
 
 import hashlib
 from collections.abc import AsyncIterator, Iterable, Mapping
-from http import HTTPStatus
 from typing import Any
 
-from kubeapi import Client, KubernetesError
+from kubeapi import Client, unless_not_found
 from machineconfig.checks.living import ENCRYPTION_KEYS
 from machinery import parse_configuration
 from machinery.encryption import IDENTITY, providers
@@ -43,11 +42,8 @@ async def write_anew(api: Client, key: str) -> int:
     """
     paths = [path async for path in _secrets(api)]
     for path in paths:
-        try:
+        with unless_not_found():
             await api.merge(path, {})
-        except KubernetesError as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
     await api.merge(NAMESPACE, {"metadata": {"annotations": {_MARK: key}}})
     return len(paths)
 

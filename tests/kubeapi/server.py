@@ -59,6 +59,8 @@ class Api:
         match request.method, request.url.path.strip("/").split("/"):
             case "GET", ["api", "v1", "nodes"]:
                 return httpx.Response(200, json={"items": list(self.nodes.values())})
+            case "GET", ["api", "v1", "nodes", name] if name in self.nodes:
+                return httpx.Response(200, json=self.nodes[name])
             case "PATCH", ["api", "v1", "nodes", name]:
                 assert request.headers["content-type"] == "application/merge-patch+json"
                 return self._patched(name, json.loads(request.content))

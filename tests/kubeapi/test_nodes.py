@@ -24,6 +24,13 @@ async def test_a_node_is_found_by_the_address_of_its_machine_and_else_by_name(ap
         assert await nodes.node_at(client, "10.0.0.9", "c") is None
 
 
+async def test_the_node_that_a_renamed_machine_left_behind_is_not_taken_for_its_own(api: Api) -> None:
+    api.nodes["renamed"] = node("renamed", "10.0.0.1")
+    async with api.client() as client:
+        found = await nodes.node_at(client, "10.0.0.1", "renamed")
+    assert found and found.name == "renamed"
+
+
 async def test_a_cordon_has_an_owner_and_goes_with_it(api: Api) -> None:
     async with api.client() as client:
         await nodes.cordon(client, "b", OWNER)
