@@ -8,7 +8,9 @@ from engine import entry
 
 def main() -> int:
     """Run the command that the arguments name and return its exit code."""
-    return entry.run(_load)
+    code = entry.run(_load)
+    gc.freeze()  # or Python would look through all objects several times before it ends
+    return code
 
 
 def _load() -> entry.Command:

@@ -56,6 +56,13 @@ class Prepared:
         """Whether placeholders stand for all secrets."""
         return self.values is None
 
+    def with_secrets(self, state: "State") -> "Prepared":
+        """The same with the real secrets; raises CliError where one is missing or does not fit."""
+        if faults := tuple(_unfit(self.plan, state)):
+            raise _faulty(self.file, faults)
+        known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
+        return replace(self, bundle=state.bundle, values=state.config, known=known)
+
     def patches(self, node: Node) -> tuple[Patch, ...]:
         """The rendered patches, in the order in which they apply."""
         patches = self.plan.patches[node.name]
@@ -67,6 +74,10 @@ class Prepared:
             return generate_configuration(self._arguments(node))
         except ConfigError as error:
             raise self._refused(node, error) from None
+
+    def finals(self) -> dict[str, str]:
+        """Those of all nodes, by name."""
+        return {node.name: self.final(node) for node in self.plan.topology.nodes}
 
     def is_strict(self, node: Node) -> bool:
         """Whether talosctl takes the patches too: it refuses to delete what is not there."""
@@ -120,12 +131,8 @@ def prepare(stack: StackFile, state: "State | None" = None) -> Prepared:
         plan = make_plan(stack.cluster, patches=stack.patches)
     except PlanError as error:
         raise _faulty(stack, error.lines) from None
-    if state is None:
-        return Prepared(stack, plan, placeholder_bundle())
-    if faults := tuple(_unfit(plan, state)):
-        raise _faulty(stack, faults)
-    known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
-    return Prepared(stack, plan, state.bundle, state.config, known)
+    prepared = Prepared(stack, plan, placeholder_bundle())
+    return prepared.with_secrets(state) if state else prepared
 
 
 def _faulty(stack: StackFile, faults: Sequence[str]) -> CliError:

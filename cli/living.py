@@ -31,6 +31,13 @@ class Living:
     credentials: Credentials = field(repr=False)
     known: State | None = field(repr=False)
 
+    @classmethod
+    def of(cls, stack: StackFile, topology: Topology, identity: State | Credentials) -> "Living":
+        """Take the credentials out of a state, where they are not given alone."""
+        if isinstance(identity, Credentials):
+            return cls(stack, topology, identity, None)
+        return cls(stack, topology, taken(topology.nodes, identity), identity)
+
     @property
     def patience(self) -> Patience:
         """How long is waited for a machine, with a line of progress on stderr."""
@@ -45,11 +52,12 @@ def talosconfig_option(parser: argparse.ArgumentParser) -> None:
 def living(options: argparse.Namespace) -> Living:
     """Read the stack file, and credentials from --talosconfig or the stack's state; raises CliError."""
     stack = one(options)
-    topology = topology_of(stack)
-    if options.talosconfig:
-        return Living(stack, topology, running.talosconfig(options.talosconfig), None)
-    known = state.read(stack)
-    return Living(stack, topology, taken(topology.nodes, known), known)
+    return Living.of(stack, topology_of(stack), identity_of(stack, options))
+
+
+def identity_of(stack: StackFile, options: argparse.Namespace) -> State | Credentials:
+    """Read --talosconfig, or else the stack's state; raises CliError."""
+    return running.talosconfig(options.talosconfig) if options.talosconfig else state.read(stack)
 
 
 def taken(nodes: Sequence[Node], known: State) -> Credentials:

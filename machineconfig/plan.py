@@ -1,7 +1,7 @@
 """Everything that follows from a stack file without an engine: topology, images, rendered patches, and the checks."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from findings import Finding, FindingsError
@@ -68,13 +68,19 @@ def make_plan(raw_cluster: object, *, patches: Path) -> Plan:
         topology = load(raw_cluster)
     except TopologyError as error:
         raise PlanError(error.findings) from None
-    schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
-    rendered, findings = render_stack(topology, patches)
-    checked = check_all(topology, rendered, complete=not findings)
-    plan = Plan(topology, schematics, rendered, warned=(*checked.warnings, *unread_data(topology, patches)))
+    plan, findings = unchecked_plan(topology, patches)
+    checked = check_all(topology, plan.patches, complete=not findings)
+    plan = replace(plan, warned=(*checked.warnings, *unread_data(topology, patches)))
     if found := (*findings, *checked.found):
         raise PlanError(found, plan)
     return plan
+
+
+def unchecked_plan(topology: Topology, root: Path) -> tuple[Plan, tuple[Finding, ...]]:
+    """Return a plan to compare machines with, never to apply, and what could not be rendered."""
+    schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
+    rendered, findings = render_stack(topology, root)
+    return Plan(topology, schematics, rendered), findings
 
 
 def render_stack(topology: Topology, root: Path) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...]]:

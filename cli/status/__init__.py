@@ -4,18 +4,20 @@ import argparse
 import asyncio
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
 from typing import Any
 
 from cli.errors import CliError
-from cli.living import answered, living, talosconfig_option
-from cli.options import Parsers, command, output_option, stack_option
+from cli.living import Living, answered, identity_of, talosconfig_option, topology_of
+from cli.options import Parsers, command, one, output_option, stack_option
 from cli.status.asking import look
 from cli.status.judging import Status
 from cli.status.page import page_of
 from cli.status.wanted import Wanted
 from cli.table import table, told
 from cli.terminal import coloured, paint, say, say_json
+from machineconfig.plan import unchecked_plan
 from talosapi import Credentials
 
 _ABOUT = """Asks every machine of a stack at once, its etcd and its Kubernetes API, and shows what they say now: nothing
@@ -51,8 +53,12 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Look once, or until somebody ends it."""
-    found = living(options)
-    wanted = Wanted.of(found)
+    stack = one(options)
+    with ThreadPoolExecutor() as beside:  # the engine takes as long for the state as all the rest takes here
+        identity = beside.submit(identity_of, stack, options)
+        plan, faults = unchecked_plan(topology_of(stack), stack.patches)
+    found = Living.of(stack, plan.topology, identity.result())
+    wanted = Wanted.of(found, None if faults else plan)
     return answered(lambda: _show(options, wanted, found.stack.name, found.credentials))
 
 

@@ -1,6 +1,6 @@
 """What a stack file makes of each machine, what the state says was applied, and how far a machine is from both."""
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -9,8 +9,10 @@ from cli.errors import CliError
 from cli.final import Prepared, prepare
 from cli.living import Living
 from cli.state import State
+from machineconfig import Plan
 from machineconfig.differences import alike
 from machineconfig.schematic import Schematic
+from machinery import ConfigError
 from machinery.identity import end_of
 from talosapi.errors import CredentialsError
 from talosapi.kubernetes import Identity
@@ -24,23 +26,23 @@ IN_STEP, STAGED, DIFFERS = "in step", "staged", "differs"
 class Wanted:
     """``state`` is None where credentials come from a talosconfig: nothing is known then of what was applied.
 
-    ``topology`` has the nodes that are to retire too, as long as their machines are on record. ``prepared`` is None
-    where the files have faults: a cluster can be looked at all the same.
+    ``topology`` has the nodes that are to retire too, as long as their machines are on record. ``finals`` are the
+    configurations by node; none where the files have faults: a cluster can be looked at all the same.
     """
 
     topology: Topology
     state: State | None = field(repr=False)
-    prepared: Prepared | None = field(repr=False)
+    finals: Mapping[str, str] = field(repr=False)
     faults: str = ""
 
     @classmethod
-    def of(cls, found: Living) -> "Wanted":
-        """Render the stack."""
+    def of(cls, found: Living, unchecked: Plan | None) -> "Wanted":
+        """Make the configurations; ``unchecked`` is what the files render to, if they do."""
         topology = _with_leaving(found.topology, found.known.configurations if found.known else ())
         try:
-            return cls(topology, found.known, prepare(found.stack, found.known))
+            return cls(topology, found.known, _finals(found, unchecked))
         except CliError as error:
-            return cls(topology, found.known, None, str(error).splitlines()[0])
+            return cls(topology, found.known, {}, str(error).splitlines()[0])
 
     def configuration(self, node: Node, report: Report) -> str | None:
         """Tell whether a machine runs what was applied last; None where that is not known."""
@@ -72,11 +74,11 @@ class Wanted:
         runs = (report.version, report.schematic)
         if report.version and runs != wanted and topology.installs(node):
             yield f"install {wanted[0]}" if runs[0] != wanted[0] else f"install schematic {wanted[1][:8]}"
-        if self.state is None or self.prepared is None:
+        if self.state is None or self.faults:
             return
         if node.name not in self.state.configurations:
             yield "give it its first configuration"
-        elif not self._same(node, self.prepared.final(node), self.state.configurations[node.name]):
+        elif not self._same(node, self.finals[node.name], self.state.configurations[node.name]):
             yield "change its configuration"
 
     def certificates(self) -> dict[str, datetime]:
@@ -101,6 +103,20 @@ class Wanted:
             return True
         left, right = alike([one, other], str(self.topology.talos_of(node)))
         return left == right
+
+
+def _finals(found: Living, unchecked: Plan | None) -> dict[str, str]:
+    """Return the configuration of each node; raises CliError with the faults of the files.
+
+    The checks take longer than all the rest. They are left out where each is exactly what was checked and applied.
+    """
+    stack, known = found.stack, found.known
+    if known and unchecked:
+        with suppress(CliError, ConfigError):
+            finals = Prepared(stack, unchecked, known.bundle).with_secrets(known).finals()
+            if finals == known.configurations:
+                return finals
+    return prepare(stack, known).finals()
 
 
 def _with_leaving(topology: Topology, recorded: Container[str]) -> Topology:

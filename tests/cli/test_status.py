@@ -11,12 +11,14 @@ import pytest
 import pytest_asyncio
 
 from cli import state
+from cli.final import Prepared
 from talosapi.gen.machine_pb2 import ApplyConfigurationRequest
 from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands
 from tests.lab.machine.lab import Lab, bring_up, etcd, running, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+FINAL = Prepared.final
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -149,8 +151,20 @@ async def test_a_reader_sees_all_but_configurations(commands: Commands, monkeypa
     assert {row["stage"] for row in found["nodes"]} == {"running"}
 
 
-async def test_a_stack_file_with_faults_is_said_and_the_cluster_looked_at(commands: Commands) -> None:
-    (commands.folder / "patches/all/99-fault.yaml").write_text("machine: {nothing: 1}\n")
+@pytest.mark.parametrize(
+    "text",
+    [
+        "machine: {nothing: 1}",
+        "machine: {{ nothing }}",
+        "machine: [{{ secret('password') }}",
+        "cluster: {clusterName: another}",  # Talos takes it: only a check finds it
+    ],
+)
+async def test_a_stack_file_with_faults_is_said_and_the_cluster_looked_at(
+    commands: Commands, monkeypatch: pytest.MonkeyPatch, text: str
+) -> None:
+    monkeypatch.setattr(Prepared, "final", FINAL)
+    (commands.folder / "patches/all/99-fault.yaml.j2").write_text(text)
     found = await commands.json("status", code=2)
     assert any(line.startswith("the files have faults") for line in found["findings"])
     assert {row["configuration"] for row in found["nodes"]} == {"in step"}
