@@ -45,9 +45,10 @@ async def pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]:
     _parse(image)
     if namespace == common_pb2.NS_UNKNOWN:
         raise GRPCError(Status.INVALID_ARGUMENT, "unsupported containerd namespace")
-    yield _progress(image, 0)
-    await fetch(call.session, image)
-    yield _progress(image, _SIZE)
+    if (namespace, image) not in call.session.machine.images:  # Talos asks no registry for an image that it has
+        yield _progress(image, 0)
+        await fetch(call.session, image)
+        yield _progress(image, _SIZE)
     yield image_pb2.ImageServicePullResponse(name=_keep(call.session, namespace, image))
 
 

@@ -23,12 +23,13 @@ class Nodes:
     async def all(self) -> list[dict[str, Any]]:
         """Every Node, with its condition as of now."""
         stored = await self._etcd().range(_PREFIX)
-        return [self._with_condition(json.loads(value)) for value in stored.values()]
+        joined = self._joined()
+        return [self._with_condition(json.loads(value), joined) for value in stored.values()]
 
     async def one(self, name: str) -> dict[str, Any] | None:
         """One Node."""
         stored = await self._etcd().get(_PREFIX + name)
-        return self._with_condition(json.loads(stored)) if stored else None
+        return self._with_condition(json.loads(stored), self._joined()) if stored else None
 
     async def put(self, name: str, node: Mapping[str, Any]) -> None:
         """Register a Node; what others set on it stays: whether pods may come, and their annotations."""
@@ -53,13 +54,12 @@ class Nodes:
             raise EtcdError("etcd does not run")
         return self._session.etcd.local()
 
-    def _with_condition(self, node: dict[str, Any]) -> dict[str, Any]:
-        name = node["metadata"]["name"]
-        ready = any(
-            peer.session.hostname == name and peer.session.kubelet.joined
-            for peer in self._session.machine.world.peers(self._session.settings)
-            if peer.session
-        )
+    def _joined(self) -> set[str]:
+        peers = self._session.machine.world.peers(self._session.settings)
+        return {peer.session.hostname for peer in peers if peer.session and peer.session.kubelet.joined}
+
+    def _with_condition(self, node: dict[str, Any], joined: set[str]) -> dict[str, Any]:
+        ready = node["metadata"]["name"] in joined
         status, reason = ("True", "KubeletReady") if ready else ("Unknown", "NodeStatusUnknown")
         if ready and self._session.settings.cni == "none":
             status, reason = "False", "KubeletNotReady"  # cni plugin not initialized

@@ -68,6 +68,7 @@ def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, 
     """TLS for a listener; ``clients`` are the PEM authorities that client certificates must come from."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.set_ecdh_curve("prime256v1")  # some systems prefer P-384, which takes fifteen times as long
     if clients:
         context.load_verify_locations(cadata=clients.decode())
         context.verify_mode = ssl.CERT_REQUIRED if required else ssl.CERT_OPTIONAL

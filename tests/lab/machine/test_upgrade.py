@@ -162,6 +162,13 @@ async def test_the_newer_call_needs_the_very_image_and_leaves_the_reboot_to_its_
     await ready(lab, machine, "v1.13.0")
 
 
+async def test_an_image_that_the_machine_has_needs_no_registry(lab: Lab) -> None:
+    machine = await up(lab, "a", 11)
+    pinned = await pull(lab, machine, NEXT)
+    lab.faults.set(machine.name, "image-missing")
+    assert await pull(lab, machine, NEXT) == pinned
+
+
 async def test_the_name_with_the_digest_that_a_pull_answers_can_be_installed_too(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     pinned = await pull(lab, machine, NEXT)
