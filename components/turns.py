@@ -51,6 +51,7 @@ class Turns:
         self._one_joins = asyncio.Event()
         self._came = {node.name: asyncio.Event() for node in topology.nodes}
         self._sick: dict[MachineType, asyncio.Task[frozenset[str]]] = {}
+        self._planes_up: asyncio.Task[None] | None = None
         self._workers_up: asyncio.Task[None] | None = None
         self._stopped_by: str | None = None
 
@@ -113,10 +114,13 @@ class Turns:
 
     async def _others_are_healthy_first(self, node: Node, *, joins: bool) -> bool:
         """Wait for the others' health; False once another control plane comes to join, which may be what is missing."""
-        if joins or not node.is_controlplane:
-            await self._others_are_healthy(node, joins=joins)
+        if not node.is_controlplane:
+            await self._worker_may_change(node)
             return True
-        healthy = asyncio.create_task(self._others_are_healthy(node, joins=False))
+        if joins:
+            await self._control_planes_are_healthy(node)
+            return True
+        healthy = asyncio.create_task(self._control_plane_may_change(node))
         one_joins = asyncio.create_task(self._one_joins.wait())
         try:
             await asyncio.wait((healthy, one_joins), return_when=asyncio.FIRST_COMPLETED)
@@ -149,17 +153,27 @@ class Turns:
         wanted = [(machine, healthy) for machine in machines]
         return frozenset(await not_ready(wanted, await self._credentials(), patience=LOOK))
 
-    async def _others_are_healthy(self, node: Node, *, joins: bool) -> None:
+    async def _control_plane_may_change(self, node: Node) -> None:
         credentials, planes = await self._credentials(), self._topology.controlplanes
-        if node.is_controlplane and not joins and node.name in await self._sick_of("controlplane"):
+        if node.name in await self._sick_of("controlplane"):
             step, accept = Step.GOES_DOWN, self._topology.rollout.accept_quorum_loss
             with contextlib.suppress(NotReady):
                 await etcd.wait_until_it_may(
                     step, node, (*planes, *self._leaving), credentials, patience=self._patience, accept_loss=accept
                 )
                 return
+        await self._control_planes_are_healthy(node)
+
+    async def _control_planes_are_healthy(self, node: Node) -> None:
+        credentials, planes = await self._credentials(), self._topology.controlplanes
         await wait_others(node, planes, credentials, patience=self._patience, leaving=self._leaving)
-        if not node.is_controlplane and node.name not in await self._sick_of("worker"):
+
+    async def _worker_may_change(self, node: Node) -> None:
+        """Workers that come together share one look at the control planes: it takes some sixty calls."""
+        if self._planes_up is None or self._planes_up.done():
+            self._planes_up = asyncio.create_task(self._control_planes_are_healthy(node))
+        await asyncio.shield(self._planes_up)
+        if node.name not in await self._sick_of("worker"):
             if self._workers_up is None:
                 self._workers_up = asyncio.create_task(self._sick_workers_are_up())
             await asyncio.shield(self._workers_up)

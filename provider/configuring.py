@@ -8,7 +8,7 @@ from provider.observing import Observer
 from provider.release import Release
 from talosapi import Credentials, NotReady
 from talosapi.results import Stage
-from talosapi.waiting import Patience, Report
+from talosapi.waiting import CLOSELY, Patience, Report
 
 _LOOK = 5.0  # seconds
 
@@ -20,7 +20,7 @@ async def configure(release: Release, configuration: str, credentials: Credentia
     rebooted: what else it lacks, a second reboot would not bring. Raises NotReady, TalosError,
     KubernetesError, DrainError and Refused.
     """
-    patience = Patience(timeout=release.timeout, report=report)
+    patience = Patience(timeout=release.timeout, pace=CLOSELY, report=report)
     async with patience.fleet(credentials) as fleet:
         node = MachineNode(release, fleet, patience)
         down = GoingDown(release, node, credentials, fleet, patience)

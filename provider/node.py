@@ -13,7 +13,7 @@ from provider.refused import Refused
 from talosapi import Credentials, CredentialsError, NotReady, TalosError
 from talosapi.conditions import Unmet
 from talosapi.fleet import Fleet
-from talosapi.waiting import Patience, Report, until_met
+from talosapi.waiting import CLOSELY, Patience, Report, until_met
 
 _API = "the Kubernetes API of a control plane"
 _CURE = "`talosctl health` says what is missing"
@@ -125,7 +125,7 @@ class MachineNode:
 @contextlib.asynccontextmanager
 async def at_work(timeout: float, credentials: Credentials, report: Report) -> AsyncIterator[tuple[Fleet, Patience]]:
     """Lend the machines for one piece of work. Raises Refused for whatever stops it."""
-    patience = Patience(timeout=timeout, report=report)
+    patience = Patience(timeout=timeout, pace=CLOSELY, report=report)
     try:
         async with patience.fleet(credentials) as fleet:
             yield fleet, patience

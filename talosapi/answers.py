@@ -139,6 +139,8 @@ def machine_configuration(spec: bytes) -> str | None:
 
 def passes_kernel_arguments(configuration: str) -> bool:
     """Tell whether a configuration has kernel arguments for the boot loader, which only GRUB takes from there."""
+    if "extraKernelArgs" not in configuration:  # few have any, and reading all of it takes long
+        return False
     try:
         found = [each for each in yaml.safe_load_all(configuration) if isinstance(each, dict) and "kind" not in each]
         install = (found[0].get("machine") or {}).get("install") or {} if found else {}

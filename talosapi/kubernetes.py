@@ -13,6 +13,7 @@ from talosapi import https, tls, ways
 from talosapi.errors import CredentialsError
 
 PORT = 6443
+_SafeLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # every gate reads a kubeconfig of each control plane
 
 
 class KubernetesError(Exception):
@@ -40,7 +41,7 @@ class Identity:
     def of(cls, kubeconfig: str) -> "Identity":
         """Read the identity of the current context; raises CredentialsError when there is none."""
         try:
-            cluster, user = _current(yaml.safe_load(kubeconfig))
+            cluster, user = _current(yaml.load(kubeconfig, Loader=_SafeLoader))  # noqa: S506
             return cls(
                 ca=base64.b64decode(cluster["certificate-authority-data"], validate=True),
                 crt=base64.b64decode(user["client-certificate-data"], validate=True),

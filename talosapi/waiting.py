@@ -31,6 +31,10 @@ class Pace:
     longest: float = 2.0
 
 
+CLOSELY = Pace(factor=1.1)
+"""For one machine that others wait for: it is seen to be ready at most a tenth later than it is."""
+
+
 @dataclass(frozen=True)
 class Patience:
     """How long is waited for a machine, and how it is asked meanwhile. Times are in seconds.

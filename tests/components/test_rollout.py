@@ -125,6 +125,14 @@ async def settle() -> None:
         await asyncio.sleep(0)
 
 
+@pytest.mark.parametrize(("at_once", "looks"), [(2, 1), (1, 2)])
+async def test_control_planes_are_looked_at_anew_for_each_batch(health: Health, at_once: int, looks: int) -> None:
+    health.back.set()
+    workers = changes(stack(rollout={"workersAtOnce": at_once}), "lab-worker-01", "lab-worker-02")
+    await asyncio.gather(*(change.run() for change in workers))
+    assert len(health.stood_by) == looks
+
+
 async def test_one_control_plane_has_the_turn_at_a_time(health: Health) -> None:
     planes = changes(stack(), "lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
     tasks = [asyncio.create_task(change.run()) for change in planes]
