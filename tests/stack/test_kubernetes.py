@@ -19,6 +19,7 @@ from snapshots import keys
 from tests.stack.beside import beside
 from tests.stack.killing import Seen, kill_when, recover
 from tests.stack.rehearsal import CHECKOUT, Json, Rehearsal, first_json
+from tests.stack.talosctl import extensions
 from topology import load
 
 pytestmark = pytest.mark.stack
@@ -130,13 +131,12 @@ def upgraded_through_kills(living: Rehearsal, every: int) -> int:
         further, before = (further + 1 if did == before else 0), did
 
 
-@pytest.mark.exhaustive
 def test_an_upgrade_of_talos_stops_at_a_budget_and_goes_on_when_there_is_room(living: Rehearsal) -> None:
-    """The API and the pods are there all the while."""
+    """To another schematic of the same version. The API and the pods are there all the while."""
     before = len(living.journal())
     pinned(living, "lab-worker-01")
     with watched(living):
-        living.topology["versions"]["talos"] = "v1.13.10"
+        living.topology["images"]["default"]["extensions"].append("siderolabs/qemu-guest-agent")
         living.topology["rollout"] = {"drain": {"timeout": 15}}
         living.save()
         said = living.up(fails=True)
@@ -144,7 +144,10 @@ def test_an_upgrade_of_talos_stops_at_a_budget_and_goes_on_when_there_is_room(li
         assert "lab-worker-01: pods are still on it after 1" in said and "default/pinned-" in said
         assert "violate the pod's disruption budget" in said and "make room for them elsewhere" in said
         pinned(living)
+        del living.topology["rollout"]
+        living.save()
         living.up()
+    assert extensions(living) == [["iscsi-tools", "qemu-guest-agent", "util-linux-tools"]] * 5
     entries = living.journal()[before:]
     for event in ("installed", "reboot"):
         machines = sorted(entry["machine"] for entry in entries if entry["event"] == event)
@@ -172,7 +175,6 @@ def test_kubernetes_goes_up_one_minor_version_with_its_manifests_though_the_run_
     assert living.steps() == {}
 
 
-@pytest.mark.exhaustive
 def test_a_control_plane_is_replaced_and_the_api_stays(living: Rehearsal) -> None:
     with watched(living, stopping=1):
         where = ("--project", str(living.project), "--stack", "lab")

@@ -12,7 +12,7 @@ import pytest
 from tests.stack.beside import beside
 from tests.stack.killing import Seen, kill_when, recover
 from tests.stack.rehearsal import CHECKOUT, Json, Rehearsal
-from tests.stack.talosctl import reset, upgrade
+from tests.stack.talosctl import TALOSCTL, reset, talosctl, upgrade
 
 pytestmark = pytest.mark.stack
 
@@ -122,15 +122,12 @@ def test_a_run_that_is_killed_goes_on_and_installs_each_machine_once(
     nothing_is_left_behind(living)
 
 
-@pytest.mark.exhaustive
-def test_other_extensions_reach_every_machine_under_the_same_version(living: Rehearsal) -> None:
-    living.topology["images"]["default"]["extensions"].append("siderolabs/qemu-guest-agent")
-    version = living.topology["versions"]["talos"]
-    before = want(living, version)
-    living.up()
-    assert sorted(order_of_reboots(living.journal()[before:])) == MACHINES
-    assert installed(living, before) == each_once(version)
-    nothing_is_left_behind(living)
+@pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH")
+def test_the_real_talosctl_finds_the_upgraded_cluster_well(living: Rehearsal) -> None:
+    talosctl(living, CONTROL_PLANES[0], "health", "--wait-timeout", "2m")
+    members = talosctl(living, CONTROL_PLANES[0], "etcd", "members").splitlines()[1:]
+    assert sorted(line.split()[2] for line in members) == CONTROL_PLANES
+    assert talosctl(living, WORKERS[0], "get", "machinestatus").split()[-2:] == ["running", "true"]
 
 
 def test_a_configuration_that_only_a_boot_takes_into_use_gets_one_and_others_are_live(living: Rehearsal) -> None:
