@@ -7,6 +7,7 @@ The format is the engine's own: AES-256-GCM under a key derived with a million r
 import hashlib
 import os
 from base64 import b64decode, b64encode
+from functools import cached_property
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
@@ -14,14 +15,19 @@ ROUNDS = 1_000_000
 
 
 class Passphrase:
-    """Encrypts for one salt. The passphrase itself is not kept."""
+    """Encrypts for one salt."""
 
     def __init__(self, passphrase: str, state: str | None = None) -> None:
-        """Derive the key for ``state``, the salt line of a stack file, or for a new salt."""
-        salt = b64decode(state.split(":")[1]) if state else os.urandom(8)
-        self._cipher = AESGCM(hashlib.pbkdf2_hmac("sha256", passphrase.encode(), salt, ROUNDS))
-        self.state = state or f"v1:{b64encode(salt).decode()}:{self.encrypt('pulumi')}"
+        """Take the salt of ``state``, the salt line of a stack file, or make a new one."""
+        self._salt = b64decode(state.split(":")[1]) if state else os.urandom(8)
+        self._passphrase = passphrase
+        self.state = state or f"v1:{b64encode(self._salt).decode()}:{self.encrypt('pulumi')}"
         """What the stack file says as ``encryptionsalt``."""
+
+    @cached_property
+    def _cipher(self) -> AESGCM:
+        """The key takes half a second, and most edits of a stack file bring no new secret."""
+        return AESGCM(hashlib.pbkdf2_hmac("sha256", self._passphrase.encode(), self._salt, ROUNDS))
 
     def encrypt(self, value: str) -> str:
         """Return what stands under ``secure`` in a stack file."""

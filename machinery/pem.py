@@ -2,6 +2,7 @@
 
 import base64
 import re
+from functools import lru_cache
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
@@ -151,7 +152,9 @@ def _blocks(text: str) -> list[str]:
     return [match.group() for match in _BLOCK.finditer(re.sub(r"[ \t\r]+$", "", text, flags=re.MULTILINE))]
 
 
+@lru_cache(maxsize=32)
 def _loaded(text: str) -> PrivateKey:
+    """OpenSSL tests the primes of an RSA key each time it reads one: a third of a second for 4096 bits."""
     try:
         # Talos's Ed25519 header is over PKCS#8, which other readers expect under PRIVATE KEY.
         plain = text.replace("ED25519 PRIVATE KEY", "PRIVATE KEY")

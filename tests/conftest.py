@@ -1,5 +1,7 @@
 """The same examples every time: new ones are for ``make fuzz``. At the end, how much was compared and tried."""
 
+import gc
+import os
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -31,6 +33,14 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "exhaustive: takes very long, runs with `make test-exhaustive` only")
+    # Some more memory for less time: Python's collector runs less often, and so does that of each engine that starts.
+    gc.set_threshold(50_000)
+    os.environ.setdefault("GOGC", "300")
+
+
+def pytest_collection_finish() -> None:
+    """Modules and tests stay to the end: no collection of garbage needs to look through them."""
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import ctypes
+import os
 import signal
 import sys
 from collections.abc import Callable, Iterable
@@ -11,6 +12,8 @@ from pathlib import Path
 _PDEATHSIG = 1
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None  # loaded here: between fork and exec nothing may be
 _GRACE = 10.0  # real seconds between the polite and the rude end
+_GO = {"GOMAXPROCS": "1"}
+"""A dozen of them share one computer: with more threads, each spends much of its time looking for work."""
 
 
 class Child:
@@ -36,6 +39,7 @@ class Child:
             self._process = await asyncio.create_subprocess_exec(
                 str(program or self._program),
                 *(f"--{key}={value}" for key, value in options),
+                env=os.environ | _GO,
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -38,11 +39,17 @@ class Seen:
 
 def look(rehearsal: Rehearsal) -> Seen:
     """Read the state as it lies in its file, and the journal."""
-    latest = state_of(rehearsal)
-    return Seen(
+    events = tuple(entry["event"] for entry in rehearsal.journal())
+    return Seen(*_recorded_and_pending(state_file(rehearsal).read_bytes()), events)
+
+
+@lru_cache(maxsize=1)
+def _recorded_and_pending(state: bytes) -> tuple[frozenset[str], frozenset[str]]:
+    """The journal grows with every call to a machine; the state stays the same for hundreds of them."""
+    latest = json.loads(state)["checkpoint"]["latest"] or {}
+    return (
         frozenset(name_of(resource["urn"]) for resource in latest.get("resources") or []),
         frozenset(name_of(operation["resource"]["urn"]) for operation in latest.get("pending_operations") or []),
-        tuple(entry["event"] for entry in rehearsal.journal()),
     )
 
 

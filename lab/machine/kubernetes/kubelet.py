@@ -37,6 +37,7 @@ class PodlessKubelet:
         """Nothing runs yet; ``controller`` is the one pod that does something."""
         self._host, self._clock, self._controller = host, clock, controller
         self.running = self.joined = False
+        self._started = ""
         self._client: Client | None = None
         self._headers: dict[str, str] = {}
         self._has_network = False  # a pod has brought one, as Cilium's does
@@ -49,7 +50,7 @@ class PodlessKubelet:
     async def run(self) -> None:
         """Start, join, and keep Node and pods up, until cancelled."""
         await self._clock.sleep(durations.KUBELET)
-        self.running = True
+        self.running, self._started = True, f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
         while True:
             if self._client is None:
                 await self._bootstrap()
@@ -123,10 +124,10 @@ class PodlessKubelet:
         return node | {"metadata": {"name": self._host.name, "labels": labels}}
 
     def _condition(self) -> dict[str, str]:
+        """The lease says that it lives: a new time in here would be written to etcd and sent to every watcher."""
         ready = self._host.ready or self._has_network
-        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
         reason = "KubeletReady" if ready else "KubeletNotReady"
-        return {"type": "Ready", "status": str(ready), "reason": reason, "lastHeartbeatTime": now}
+        return {"type": "Ready", "status": str(ready), "reason": reason, "lastHeartbeatTime": self._started}
 
     async def _beat(self) -> None:
         await self._renew()
