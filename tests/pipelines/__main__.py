@@ -6,9 +6,9 @@ from functools import partial
 
 from engine.tools import ToolError, binary
 from tests.pipelines import ACTIONLINT
-from tests.pipelines.npm import gitlab_ci_local, renovate_schema
+from tests.pipelines.npm import gitlab_ci_local, renovate_validator
 
-for get in (partial(binary, ACTIONLINT), gitlab_ci_local, renovate_schema):
+for get in (partial(binary, ACTIONLINT), gitlab_ci_local, renovate_validator):
     try:
         get()
     except ToolError as error:

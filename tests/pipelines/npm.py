@@ -1,4 +1,4 @@
-"""Programs and files that only npm's registry has, installed once into the user's cache folder."""
+"""Programs that only npm's registry has, installed once into the user's cache folder."""
 
 import hashlib
 import os
@@ -12,22 +12,17 @@ import pytest
 
 from engine.tools import ToolError, cache
 
-LOCKED = Path(__file__).parent / "gitlab-ci-local"
-"""The last gitlab-ci-local that Node.js 20 runs."""
-RENOVATE = "44.121.2"
-
 
 def gitlab_ci_local() -> Path:
-    """Return the folder with gitlab-ci-local, to come first on PATH; raises ToolError."""
+    """Return the folder with the last gitlab-ci-local that Node.js 20 runs, to come first on PATH; raises ToolError."""
     if shutil.which("rsync") is None:
         raise ToolError("rsync is not on PATH: install it, as gitlab-ci-local copies projects with it")
-    lock = hashlib.sha256((LOCKED / "package-lock.json").read_bytes()).hexdigest()[:16]
-    return _kept(f"gitlab-ci-local-{lock}", _install) / "node_modules/.bin"
+    return _installed("gitlab-ci-local")
 
 
-def renovate_schema() -> Path:
-    """Return the schema of Renovate's configuration, which its package has; raises ToolError."""
-    return _kept(f"renovate-{RENOVATE}", _unpack) / "package/renovate-schema.json"
+def renovate_validator() -> Path:
+    """Return Renovate's validator, which runs on Node.js 20 although Renovate asks for 24; raises ToolError."""
+    return _installed("renovate") / "renovate-config-validator"
 
 
 def or_skip(get: Callable[[], Path]) -> Path:
@@ -40,27 +35,17 @@ def or_skip(get: Callable[[], Path]) -> Path:
         pytest.skip(str(error))
 
 
-def _kept(name: str, fill: Callable[[Path], None]) -> Path:
-    """Return a folder of the cache, which is there once it is whole."""
-    folder = cache() / name
-    if not folder.exists():
+def _installed(name: str) -> Path:
+    """Return the folder with the programs of a package, as it is locked beside this file."""
+    locked = Path(__file__).parent / name
+    lock = hashlib.sha256((locked / "package-lock.json").read_bytes()).hexdigest()[:16]
+    folder = cache() / f"{name}-{lock}"
+    if not folder.exists():  # it is there only once it is whole
         with TemporaryDirectory(dir=cache()) as temporary:
-            made = Path(temporary, name)
-            made.mkdir()
-            fill(made)
+            made = shutil.copytree(locked, Path(temporary, name))
+            _npm(made, "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
             made.rename(folder)
-    return folder
-
-
-def _install(folder: Path) -> None:
-    shutil.copytree(LOCKED, folder, dirs_exist_ok=True)
-    _npm(folder, "ci", "--ignore-scripts", "--no-audit", "--no-fund")
-
-
-def _unpack(folder: Path) -> None:
-    _npm(folder, "pack", f"renovate@{RENOVATE}")
-    (archive,) = folder.glob("*.tgz")
-    subprocess.run(["tar", "xzf", archive, "package/renovate-schema.json"], cwd=folder, check=True)
+    return folder / "node_modules/.bin"
 
 
 def _npm(folder: Path, *arguments: str) -> None:

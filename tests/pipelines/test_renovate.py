@@ -2,17 +2,14 @@
 
 import json
 import re
-import shutil
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import jsonschema
 import pytest
 
 from engine import ROOT
-from tests.pipelines.npm import RENOVATE, or_skip, renovate_schema
+from tests.pipelines.npm import or_skip, renovate_validator
 
 CONFIG: dict[str, Any] = json.loads((ROOT / "renovate.json").read_text())
 FILES = [
@@ -20,32 +17,17 @@ FILES = [
 ]
 
 
-def keys(value: Any) -> Iterator[str]:
-    if isinstance(value, dict):
-        yield from value
-    for each in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        yield from keys(each)
-
-
-def test_renovate_knows_every_option_with_its_type() -> None:
-    schema = json.loads(or_skip(renovate_schema).read_text())
-    jsonschema.Draft7Validator(schema).validate(CONFIG)
-    assert set(keys(CONFIG)) - {"$schema"} <= set(schema["definitions"])
-
-
-@pytest.mark.exhaustive  # six hundred packages
-def test_renovate_takes_it(tmp_path: Path) -> None:
-    if shutil.which("node") is None or int(output("node", "--version")[1:].partition(".")[0]) < 24:
-        pytest.skip("Renovate needs Node.js 24 or newer")
-    quiet = ("--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
-    output("npm", "install", f"--prefix={tmp_path}", *quiet, f"renovate@{RENOVATE}")
-    validator = str(tmp_path / "node_modules/.bin/renovate-config-validator")
-    said = output("node", validator, "--strict", "--no-global", str(ROOT / "renovate.json"))
-    assert "Config validated successfully" in said
-
-
-def output(*command: str) -> str:
-    return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+@pytest.mark.parametrize(
+    ("more", "code", "said"),
+    [({}, 0, "Config validated successfully"), ({"misspelt": True}, 1, "Invalid configuration option: misspelt")],
+)
+def test_renovates_validator_takes_it_and_would_find_a_mistake(
+    more: dict[str, Any], code: int, said: str, tmp_path: Path
+) -> None:
+    (tmp_path / "renovate.json").write_text(json.dumps(CONFIG | more))
+    command = [str(or_skip(renovate_validator)), "--strict", "--no-global", "renovate.json"]
+    ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert ended.returncode == code and said in ended.stdout, ended.stdout + ended.stderr
 
 
 def followed(manager: dict[str, Any]) -> set[tuple[str, str]]:
