@@ -64,7 +64,7 @@ def machine_each(texts: Mapping[str, str], names: Iterable[str]) -> tuple[Machin
     found = []
     for file, each in _read(texts).items():
         stem = PurePath(file).stem
-        name = each.hostname or next((name for name in known if stem.endswith(name)), stem)
+        name = each.hostname or max(filter(stem.endswith, known), key=len, default=stem)
         found.append(_machine(file, each, {}, name))
     return tuple(found)
 

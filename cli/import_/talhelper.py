@@ -3,6 +3,7 @@
 import argparse
 from pathlib import Path
 
+from cli.errors import CliError
 from cli.import_.rendered import completed, read, rendered
 from cli.import_.taking import EXIT_CODES, options_of, take_over
 from cli.options import Parsers, command
@@ -15,6 +16,7 @@ _EPILOG = f"""examples:
 
 {EXIT_CODES}"""
 _INSTALL = "go install github.com/budimanjojo/talhelper/v3@latest"
+_SECRETS = ("talsecret.sops.yaml", "talsecret.sops.yml", "talsecret.yaml", "talsecret.yml")
 
 
 def add(parsers: Parsers) -> None:
@@ -26,6 +28,10 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Render, and make the stack."""
+    given = read(options.file)
+    secrets = [options.file.with_name(name) for name in _SECRETS]
+    if not any(each.exists() for each in secrets):  # talhelper would make new ones, which no machine has
+        raise CliError(f"{secrets[0]} is missing: put the machine secrets of the cluster there")
     said = ["genconfig", "--config-file", options.file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
     texts = rendered("talhelper", said, options.file.parent, _INSTALL)
-    return take_over(options, completed(texts, read(options.file), "hostname", "ipAddress", options.said))
+    return take_over(options, completed(texts, given, "hostname", "ipAddress", options.said))

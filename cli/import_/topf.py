@@ -18,6 +18,8 @@ _EPILOG = f"""examples:
 
 {EXIT_CODES}"""
 _INSTALL = "go install github.com/postfinance/topf/cmd/topf@latest"
+_WHOLE = ("--topfconfig=topf.yaml", "--nodes-filter=.*")
+"""Without them, variables of the shell could choose another cluster, or only some of its machines."""
 
 
 def add(parsers: Parsers) -> None:
@@ -33,7 +35,7 @@ def run(options: argparse.Namespace) -> int:
     secrets = options.folder / str(given.get("secretsPath") or "secrets.yaml")
     if not given.get("secretsProvider") and not secrets.exists():  # topf would ask for ever whether to make new ones
         raise CliError(f"{secrets} is missing: put the machine secrets of the cluster there")
-    texts = rendered("topf", ["render", "--output"], options.folder, _INSTALL)
+    texts = rendered("topf", [*_WHOLE, "render", "--output"], options.folder, _INSTALL)
     given["schematics"] = list(_schematics(given, options.folder))
     return take_over(options, completed(texts, given, "host", "ip", options.said))
 

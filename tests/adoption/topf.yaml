@@ -1,0 +1,72 @@
+# Projects of topf. Each is the first one with more: `cluster` and `nodes` are keys of its topf.yaml, `files` lie beside that (null: is not there).
+# `options` are for the import. The stack file `has` some keys, and checks are `waived` besides the usual ones. A secret has "hush" in it.
+addresses_by_dhcp:
+  cluster: { clusterName: prod, clusterEndpoint: "https://10.1.0.11:6443", talosVersion: 1.13.9, kubernetesVersion: 1.33.1 }
+  nodes:
+    cp-1: { host: cp-1, ip: 10.1.0.11, role: control-plane }
+    worker-1: { host: worker-1, ip: 10.1.0.21, role: worker }
+  files:
+    secrets.yaml: ""
+    all/disk.yaml: "machine: { install: { diskSelector: { serial: S1 } } }"
+    all/name.yaml.tpl: '{ apiVersion: v1alpha1, kind: HostnameConfig, auto: "off", hostname: "{{ .Node.Host }}" }'
+a_vip_on_dhcp:
+  cluster: { clusterEndpoint: "https://10.1.0.10:6443" }
+  files:
+    all/dhcp.yaml: "{ apiVersion: v1alpha1, kind: DHCPv4Config, name: eth0 }"
+    control-plane/vip.yaml: "{ apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.1.0.10, link: eth0 }"
+  waived: [vip]
+a_bond_with_a_vlan_from_a_template:
+  cluster: { data: { router: 10.1.0.1 } }
+  files:
+    all/network/bond.yaml.tpl: |
+      { apiVersion: v1alpha1, kind: BondConfig, name: bond0, links: [eno1, eno2], bondMode: active-backup }
+      ---
+      apiVersion: v1alpha1
+      kind: VLANConfig
+      name: bond0.20
+      parent: bond0
+      vlanID: 20
+      addresses: [{ address: "{{ .Node.IP }}/23" }]
+      routes: [{ gateway: "{{ .Data.router }}" }]
+a_node_that_overrides_its_role_and_all_in_json:
+  files:
+    all/limits.yaml: "machine: { sysctls: { vm.swappiness: '10', fs.file-max: '900000' } }"
+    worker/limits.yml: "machine: { sysctls: { vm.swappiness: '20' } }"
+    node/worker-1/limits.yaml: '{"machine": {"sysctls": {"vm.swappiness": "30", "fs.file-max": {"$patch": "delete"}}}}'
+patches_and_encrypted_secrets_in_other_folders:
+  cluster: { patchesDir: shared, secretsPath: keys/prod.sops.yaml }
+  files:
+    secrets.yaml: null
+    keys/prod.sops.yaml: "{ cluster: { id: 'ENC[AES256_GCM,data:AA==,type:str]' }, sops: { age: [{ recipient: age1ours }] } }"
+    shared/all/disk.yaml: "machine: { install: { diskSelector: { wwid: naa.5000c500a1b2c3d4 } } }"
+secrets_from_a_program_and_a_password_in_the_data:
+  cluster: { secretsProvider: ./vault, data: { password: hush-registry } }
+  files:
+    secrets.yaml: null
+    all/pull.yaml.tpl: '{ apiVersion: v1alpha1, kind: RegistryAuthConfig, name: ghcr.io, username: us, password: "{{ .Data.password }}" }'
+an_extension_service_on_a_node_with_its_own_schematic:
+  nodes: { worker-1: { schematicId: "@images/vpn.yaml" } }
+  files:
+    images/vpn.yaml: "customization: { systemExtensions: { officialExtensions: [siderolabs/tailscale] } }"
+    node/worker-1/vpn.yaml: "{ apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: tailscale, environment: [TS_AUTHKEY=hush-vpn] }"
+  has: { images: { default: {}, image1: { extensions: [siderolabs/tailscale] } } }
+secure_boot_from_another_factory:
+  cluster: { factory: images.example.net, secureboot: true, schematicId: "@image.yaml" }
+  files: { image.yaml: "customization: { extraKernelArgs: [net.ifnames=0] }" }
+  has: { imageFactory: "https://images.example.net", images: { default: { extraKernelArgs: [net.ifnames=0], secureBoot: true } } }
+a_node_of_another_platform_with_a_schematic_by_id:
+  nodes: { worker-1: { platform: nocloud, schematicId: ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515 } }
+  waived: [installer]
+hosts_that_only_dns_knows:
+  nodes: { cp-1: { host: cp-1.example.net, ip: null }, worker-1: { host: worker-1.example.net, ip: null } }
+  options: [--control-plane=cp-1=10.1.0.11, --worker=worker-1=10.1.0.21]
+  waived: [host-name]
+no_host_names_and_one_host_that_ends_like_another:
+  nodes: { big-worker-1: { host: big-worker-1, ip: 10.1.0.22, role: worker } }
+  files: { all/name.yaml.tpl: null }
+an_older_talos_with_pods_on_its_control_plane:
+  cluster: { talosVersion: 1.11.6 }
+  files:
+    all/name.yaml.tpl: 'machine: { network: { hostname: "{{ .Node.Host }}" } }'
+    control-plane/pods.yaml: "cluster: { allowSchedulingOnControlPlanes: true }"
+  has: { allowSchedulingOnControlPlanes: true, versions: { talos: v1.11.6, kubernetes: v1.33.1, contract: v1.11 } }
