@@ -35,6 +35,8 @@ class Api:
             return Answer.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
         match request.method, url.path.split("/")[1:]:
+            case "GET", ["vpc-gw", _, _, zone, "gateway-networks"]:
+                return self._routes(zone, *parse_qs(url.query)["private_network_ids"])
             case _, ["vpc-gw", *_]:
                 return await self._gateways.answer(request)
             case "GET", [_, _, _, place, sort] if sort in _KINDS:
@@ -60,6 +62,18 @@ class Api:
             and (not tags or tags & {*thing["tags"]})
         ]
         return Answer.of({sort: found, "total_count": len(found)})
+
+    def _routes(self, zone: str, wanted: str) -> Answer:
+        """List the gateways in a private network. One that was there before any run has a gateway with a route."""
+        things, network = self._made.read()["things"], f"{zone.rpartition('-')[0]}/{wanted}"
+        found = [
+            {"id": identity.rpartition("/")[2], "push_default_route": thing["routes"]}
+            for identity, thing in things.items()
+            if thing["kind"] == "gateway network" and network in thing["uses"]
+        ]
+        if network not in things or things[network].get("routed"):
+            found.append({"id": wanted, "push_default_route": True})
+        return Answer.of({"gateway_networks": found, "total_count": len(found)})
 
     def _delete(self, identity: str) -> Answer:
         """Delete what nothing needs."""

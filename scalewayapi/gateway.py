@@ -1,4 +1,4 @@
-"""The ports of a public gateway that lead into its private networks."""
+"""The ports of a public gateway that lead into its private networks, and the routes that lead out."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -79,3 +79,9 @@ class Gateway:
             Port(rule["public_port"], rule["private_ip"], rule["private_port"]): Open(rule["id"], rule["created_at"])
             async for rule in rules
         }
+
+
+async def default_routes(client: Client, zone: str, network: str) -> dict[str, bool]:
+    """Return for each connection of a gateway to a private network, by its id, whether it pushes a default route."""
+    found = client.listed(f"/vpc-gw/v2/zones/{zone}/gateway-networks", "gateway_networks", private_network_ids=network)
+    return {each["id"]: each["push_default_route"] async for each in found}

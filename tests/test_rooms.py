@@ -121,7 +121,7 @@ ALSO = {
     "components/foundation": {"pulumiverse_scaleway"},
     "components/nodes/openstack": {"pulumi_openstack"},
     "components/nodes/proxmox": {"pulumi_proxmoxve"},
-    "components/nodes/scaleway": {"pulumiverse_scaleway"},
+    "components/nodes/scaleway": {"pulumiverse_scaleway", "scalewayapi"},
     # Brings boot images from the Image Factory into a bucket.
     "provider/uploading.py": {"httpx", "obstore"},
     # The relay answers the provider in a machine's place, so it has a certificate and speaks its protocol.

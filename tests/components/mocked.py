@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, cast
+from unittest.mock import patch
 
 import pulumi
 from pulumi.runtime import mocks, settings
@@ -85,7 +86,8 @@ def _assembled(
         await run_pulumi_func(_assemble)
 
     try:
-        asyncio.run(run())
+        with patch("scalewayapi.client.API", "nowhere:"):  # no test asks the real one
+            asyncio.run(run())
     finally:
         pulumi.runtime.set_all_config({})
         settings.configure(before)

@@ -3,14 +3,15 @@
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
 
-from components.nodes.scaleway import door, environment, platform
+from components.nodes.scaleway import door, environment, platform, route
 from components.nodes.scaleway.images import available, in_use
 from components.plan import contradictions
-from tests.components.mocked import registered
+from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
 from topology import load
 
@@ -146,6 +147,25 @@ def test_a_private_network_that_exists_is_used_and_not_made() -> None:
         assert of(small(), kind) and not of(whole(), kind)
     network = "nl-ams/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
     assert {card["privateNetworkId"] for card in of(whole(), "PrivateNic").values()} == {network}
+
+
+@pytest.mark.parametrize(
+    ("routes", "cures"),
+    [
+        ({}, ["create gateway-id=GATEWAY private-network-id=6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"]),
+        ({"one": False}, ["update one"]),
+        ({"one": False, "other": True}, []),
+    ],
+)
+def test_a_preview_warns_of_a_missing_route_in_a_network_that_exists(
+    routes: dict[str, bool], cures: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    said: list[str] = []
+    monkeypatch.setattr(pulumi.log, "warn", said.append)
+    monkeypatch.setattr(route, "default_routes", AsyncMock(return_value=routes))
+    requests(valid("scaleway-every-key"), secrets=SECRETS, preview=True)
+    found = [each.split("`")[1] for each in said if each.startswith("platform.privateNetwork: no gateway in nl-ams-2")]
+    assert found == [f"scw vpc-gw gateway-network {cure} push-default-route=true zone=nl-ams-2" for cure in cures]
 
 
 def test_the_load_balancer_is_private_and_notices_soon_that_a_control_plane_is_down() -> None:

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from lab import bringup
+from lab import bringup, scaleway
 from lab.stackfile import read
 from lab.standin.scaleway.cloud import LIMITS
 from tests.stack.killing import Seen, holder_of_the_lock, recover, started, watch
@@ -154,6 +154,18 @@ def larger(staging: Rehearsal, outside: None) -> None:
     node = {"name": "staging-system-03", "role": "system", "address": "172.16.20.23", "type": "PRO2-XS"}
     staging.topology["nodes"].append({**node, "image": "plain"})
     staging.save()
+
+
+@pytest.mark.exhaustive
+@pytest.mark.usefixtures("larger")
+def test_a_preview_of_a_new_machine_warns_of_a_route_that_somebody_took_away(staging: Rehearsal) -> None:
+    for pushed in (False, True):
+        with scaleway.made(staging.run).change() as state:
+            (way,) = (each for each in state["things"].values() if each["kind"] == "gateway network")
+            way["routes"] = pushed
+        said = staging.pulumi("preview", "--non-interactive")
+        assert ("platform.foundation: no gateway in fr-par-1 pushes a default route" in said) is not pushed
+        assert "could not be checked" not in said
 
 
 def snapshots(staging: Rehearsal) -> list[str]:

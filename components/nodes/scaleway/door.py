@@ -46,10 +46,14 @@ def warn(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
             f"{_PLACE}: the APIs of all machines are open to the whole Internet {since}; write false or during-up when"
             " that is not needed any more"
         )
-    configured = {each["urn"].rpartition("::")[2] for each in state if each["type"].endswith(":ConfigurationApply")}
-    waiting = [node.name for node in topology.nodes if node.name not in configured]
-    if waiting:
+    if waiting := new_machines(topology, state):
         pulumi.log.warn(
             f"{_PLACE}: {few_of(waiting)}: until a new machine has its configuration, it takes one from anybody who"
             " finds its port"
         )
+
+
+def new_machines(topology: Topology, state: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return the names of the nodes that have no configuration yet."""
+    configured = {each["urn"].rpartition("::")[2] for each in state if each["type"].endswith(":ConfigurationApply")}
+    return [node.name for node in topology.nodes if node.name not in configured]

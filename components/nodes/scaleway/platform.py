@@ -7,11 +7,12 @@ import pulumi
 import pulumiverse_scaleway as scaleway
 from pulumiverse_scaleway import instance
 
-from components.nodes.scaleway.door import leave_open, warn
+from components.nodes.scaleway.door import leave_open, new_machines, warn
 from components.nodes.scaleway.entrance import load_balancer
 from components.nodes.scaleway.identity import place_of, provider, settings_of
 from components.nodes.scaleway.images import Images
 from components.nodes.scaleway.network import network
+from components.nodes.scaleway.route import check_route
 from components.nodes.shape import PlatformArgs
 from topology import Topology
 
@@ -30,6 +31,8 @@ class Platform(pulumi.ComponentResource):
         self.provider = provider(name, place, pulumi.ResourceOptions(parent=self))
         child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = network(topology, args.ground, child)
+        if not self.network.routed and new_machines(topology, args.state):
+            check_route(topology, self.network)
         self.placement_groups = _placement_groups(topology, child)
         load_balancer(topology, self.network, child)
         leave_open(topology, self.network, topology.api_server.load_balancers, child)
