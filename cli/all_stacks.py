@@ -7,7 +7,7 @@ from pathlib import Path
 
 from findings import NOTHING, Finding, Place, path_of
 from machineconfig import Plan
-from machineconfig.levels import check_names, files, levels
+from machineconfig.levels import check_copies, check_names, files, levels
 from machineconfig.model import in_patches
 from topology import Topology
 from topology.platforms import PLATFORMS
@@ -36,7 +36,10 @@ def of_no_stack(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Findin
 def doubts(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
     """What is allowed and worth a second look; stacks that are refused, which have no plan, claim nothing."""
     known = {name: plan for name, plan in plans.items() if plan is not None}
-    yield from _claimed_twice({name: plan.topology for name, plan in known.items()})
+    topologies = {name: plan.topology for name, plan in known.items()}
+    yield from _claimed_twice(topologies)
+    for topology in topologies.values():
+        yield from check_copies(root, topology, topologies.values())
     if len(known) == len(plans):
         yield from _never_used(known.values(), root)
 

@@ -3,13 +3,16 @@
 import os
 import re
 import stat
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
+from itertools import product
 from pathlib import Path
 
 from findings import Finding, Place, nearest
 from machineconfig.model import in_patches
 from topology import Node, Topology
 from topology.platforms import PLATFORMS
+from topology.topology import DEFAULT_IMAGE
 
 MANIFESTS = "manifests"
 _NAMED = ("role", "zone", "platform", "node")
@@ -77,6 +80,26 @@ def check_names(root: Path, topologies: Collection[Topology]) -> Iterator[Findin
                 message = f"no stack has a {folder} called {path.name}"
                 cure = f"{_name_of(path.name, known)}, or take it out" if known else "take it out"
                 yield Finding(Place(_source(root, path)), message, cure)
+
+
+def check_copies(root: Path, topology: Topology, others: Iterable[Topology]) -> Iterator[Finding]:
+    """Nodes that look like renamed copies of another cluster's, and lack their patches.
+
+    Ordinary machines are alike in all clusters, so only a special image that a single node has is taken as a sign.
+    """
+    for other in others:
+        for node, original in product(_special(topology), _special(other)):
+            own, theirs = f"node/{node.name}", f"node/{original.name}"
+            alike = node.image == original.image and topology.image_of(node) == other.image_of(original)
+            if alike and files(root, theirs) and not (root / own).exists():
+                message = f"does not apply to {node.name} of {topology.name}, which has the same image {node.image}"
+                cure = f"copy it to {in_patches(own)}, or put only a .gitkeep there if that node needs none of it"
+                yield Finding(Place(in_patches(theirs)), message, cure)
+
+
+def _special(topology: Topology) -> list[Node]:
+    count = Counter(node.image for node in topology.nodes)
+    return [node for node in topology.nodes if node.image != DEFAULT_IMAGE and count[node.image] == 1]
 
 
 def _names_in(folder: str) -> re.Pattern[str]:

@@ -1,10 +1,10 @@
-"""Folders of patches for a role, a zone or a node that no stack of the project has, as after it was renamed."""
+"""Folders of patches that were left behind when a role, a zone or a node was renamed, also in the copy of a stack."""
 
 from collections.abc import Iterator
 from pathlib import Path
 
 from findings import Finding
-from machineconfig.levels import check_names
+from machineconfig.levels import check_copies, check_names
 from machinery import ConfigError
 from machinery.yaml import load as load_yaml
 from topology import Topology, TopologyError, load
@@ -22,7 +22,7 @@ def strays(topology: Topology, project: Path) -> tuple[Finding, ...]:
         others = [load(cluster) for cluster in _clusters(project)]
     except (ConfigError, TopologyError, OSError, ValueError):
         return ()
-    return tuple(check_names(patches, [topology, *others]))
+    return (*check_names(patches, [topology, *others]), *check_copies(patches, topology, others))
 
 
 def _clusters(project: Path) -> Iterator[object]:

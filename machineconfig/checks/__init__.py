@@ -167,6 +167,7 @@ FINAL_CHECKS: tuple[Check[Final], ...] = (
     Check("static-pod-twice", static_pods.names_each_static_pod_once),
     Check("missing-extension", extensions.has_the_extensions_that_it_needs),
     Check("empty-unsets-nothing", unset.changes_what_it_overrides),
+    Check("delete-misses", forms.deletes_nothing_that_documents_keep, warning=True),
     Check("list-doubles", lists.says_each_entry_once),
     Check("free-list-doubles", lists.says_each_free_entry_once),
     Check("free-list-repeats", lists.repeats_nothing_that_is_passed_over, warning=True),

@@ -4,12 +4,14 @@ from collections.abc import Iterator
 
 from findings import Finding, written
 from machineconfig.checks.components import COMPONENTS
+from machineconfig.checks.configuration import Final
 from machineconfig.checks.subject import Part, Subject
 from machineconfig.context import DOCUMENTS
 from machineconfig.deletes import PATCH
 from machineconfig.documents import Entry
 from machinery.checks.conflicts import rivals
-from machinery.fields import MOVES, field_of
+from machinery.fields import MOVES, Move, field_of
+from machinery.values import get
 
 MOVED = tuple(move for move in MOVES if any(move.field[: len(place)] == place for place in rivals(move.kind)))
 """Fields that may not be there beside the document."""
@@ -30,6 +32,22 @@ _GONE = {
     **{("cluster", section, "extraVolumes"): "leave it out: nothing can be mounted there" for section in COMPONENTS},
 }
 """Fields that nothing replaces, and what to do."""
+_WHOLE = {
+    "KubeAdmissionControlConfig": ("cluster", "apiServer", "admissionControl"),
+    "KubeAuthorizerConfig": ("cluster", "apiServer", "authorizationConfig"),
+    "KubeInlineManifestConfig": ("cluster", "inlineManifests"),
+    "KubeExternalManifestConfig": ("cluster", "extraManifests"),
+    "TimeSyncConfig": ("machine", "time"),
+    **dict.fromkeys(("LinkConfig", "BondConfig", "VLANConfig", "DHCPv4Config"), ("machine", "network", "interfaces")),
+    **dict.fromkeys(("RegistryAuthConfig", "RegistryTLSConfig"), ("machine", "registries", "config")),
+    "RegistryMirrorConfig": ("machine", "registries", "mirrors"),
+}
+"""Kinds whose documents as a whole replace a field, or one of its entries."""
+_REPLACED = (
+    *MOVES,
+    *(Move(kind, (), field) for kind, field in _WHOLE.items()),
+    *(Move("ResolverConfig", (key,), ("machine", "network", key)) for key in ("nameservers", "searchDomains")),
+)
 
 
 def has_the_form_of_the_contract(subject: Subject) -> Iterator[Finding]:
@@ -49,6 +67,28 @@ def has_the_form_of_the_contract(subject: Subject) -> Iterator[Finding]:
     for field, cure in _GONE.items() if contract >= DOCUMENTS else ():
         for part, given in _said(subject, field):
             yield subject.finding(part, given, f"there is no {written(field)} under contract {contract}", cure)
+
+
+def deletes_nothing_that_documents_keep(final: Final) -> Iterator[Finding]:
+    """From contract v1.14 on, a section that a patch deletes does not live on in a document."""
+    contract = final.topology.versions.contract
+    subject = Subject(final.topology, final.node, final.patches)
+    for part in subject.main if contract >= DOCUMENTS else ():
+        for entry in _deleted(part.document.root):
+            moves = [move for move in _REPLACED if move.field[: len(entry.path)] == entry.path]
+            titles = [
+                document.title
+                for document in final.configuration.documents
+                if any(move.kind == document.kind and get(document.values, *move.key) for move in moves)
+            ]
+            if titles:
+                message = f"{written(entry.path)} is not deleted: contract {contract} has it in {', '.join(titles)}"
+                yield subject.finding(part, entry, message, "delete it there, with a patch of that kind")
+
+
+def _deleted(entry: Entry) -> Iterator[Entry]:
+    for each in entry.keys:
+        yield from _deleted(each) if each.get(PATCH) is None else (each,)
 
 
 def _said(subject: Subject, field: tuple[str, ...]) -> Iterator[tuple[Part, Entry]]:

@@ -57,3 +57,23 @@ def test_the_label_that_keeps_load_balancers_away_goes_from_all_nodes_that_have_
     assert label in "".join(texts(PATCHES))
     assert refused_and_warned(tmp_path, {"all/70-x.yaml": text}) == ((), ())
     assert label not in "".join(texts(tmp_path / "patches"))
+
+
+@pytest.mark.parametrize(
+    ("section", "document"),
+    [
+        ("cluster.apiServer.admissionControl", "KubeAdmissionControlConfig/PodSecurity"),
+        ("cluster.discovery", "DiscoveryServiceConfig/default"),
+        ("machine.features.hostDNS", "ResolverConfig"),
+        ("machine.nodeLabels", "KubeNodeConfig"),
+    ],
+)
+def test_a_delete_of_a_section_that_lives_on_in_a_document_is_warned_of(
+    section: str, document: str, tmp_path: Path
+) -> None:
+    keys = section.split(".")
+    files = {"controlplane/70-x.yaml": f"{': {'.join(keys)}: {{$patch: delete{'}' * len(keys)}\n"}
+    refused, (warned,) = refused_and_warned(tmp_path, files, versions=IN_DOCUMENTS)
+    assert (
+        not refused and f"70-x.yaml:1 (cp1): {section} is not deleted: contract v1.14 has it in {document};" in warned
+    )

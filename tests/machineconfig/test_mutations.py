@@ -29,7 +29,7 @@ from topology.platforms import PLATFORMS
 
 ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
-    *("talos-warns", "talosctl-refuses"),
+    *("delete-misses", "talos-warns", "talosctl-refuses"),
 }
 """Rules that warn, or need another platform or a program: the tests for them stand below and beside this file."""
 BEHIND_A_NAME = {"endpoint": "https://k8s.example.net:6443"}

@@ -46,3 +46,21 @@ def test_nothing_is_said_beside_a_stack_file_that_cannot_be_read(project: Path) 
         assert said(project) == []
     (project / "Pulumi.other.yaml").write_text("config: [")
     assert said(project) == []
+
+
+@pytest.mark.parametrize("image", ["gpu", "default"])
+def test_a_renamed_copy_of_a_node_is_known_by_its_special_image(image: str, tmp_path: Path) -> None:
+    original, copy = valid(), valid()
+    for cluster, name in ((original, "theirs"), (copy, "mine")):
+        cluster["images"] = {"default": {}, image: {"extensions": ["siderolabs/amdgpu"]}}
+        cluster["nodes"][-1] |= {"name": name, "image": image}
+    write(tmp_path, original)
+    (tmp_path / "patches/node/theirs").mkdir(parents=True)
+    (tmp_path / "patches/node/theirs/70-driver.yaml").touch()
+    warning = (
+        "patches/node/theirs: does not apply to mine of demo, which has the same image gpu; copy it to"
+        " patches/node/mine, or put only a .gitkeep there if that node needs none of it"
+    )
+    assert [str(each) for each in strays(load(copy), tmp_path)] == ([warning] if image == "gpu" else [])
+    (tmp_path / "patches/node/mine").mkdir()
+    assert strays(load(copy), tmp_path) == ()
