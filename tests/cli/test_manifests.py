@@ -1,5 +1,7 @@
 """`talos-stacks manifests update`, with the real helm and small charts from a server on this machine."""
 
+import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -8,9 +10,10 @@ import pytest
 import yaml
 
 from machineconfig import make_plan
+from machineconfig.checks.configuration import Final, made
 from machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
-from tests.cli.conftest import Run
+from tests.cli.conftest import ROOT, Run
 
 KEPT = "patches/manifests/lab"
 CONFIG_MAP = """apiVersion: v1
@@ -176,3 +179,27 @@ def test_what_helm_refuses_is_said_for_all_charts_at_once(run: Run, checkout: Pa
     code, _, said = run("manifests", "update")
     assert code == 1 and "a name is needed" in said
     assert "manifests.charts.gone: cannot be fetched: " in said
+
+
+def test_staging_with_its_charts_embeds_network_controller_storage_and_runtimes(
+    run: Run, checkout: Path, charts: Charts
+) -> None:
+    shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
+    written = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))
+    cluster = written["config"]["talos-stacks:cluster"]
+    for name, value in {"cilium": "k8sServicePort", "scaleway-csi": "controller.scaleway.existingSecretName"}.items():
+        chart = cluster["manifests"]["charts"][name]
+        chart |= charts.add(name, chart["version"], one=CONFIG_MAP.replace(".greeting", f".{value}"))
+    (checkout / "Pulumi.staging.yaml").write_text(yaml.safe_dump(written))
+    assert run("manifests", "update", "--stack", "staging")[0] == 0
+    plan = make_plan(cluster, patches=checkout / "patches")
+    node = plan.topology.nodes[0]
+    final = made(plan.topology, node, plan.patches[node.name])
+    assert isinstance(final, Final)
+    texts = [each["contents"] for each in final.find("cluster", "inlineManifests")]
+    found = {(each["kind"], each["metadata"]["name"]): each for text in texts for each in yaml.safe_load_all(text)}
+    assert {("RuntimeClass", "gvisor"), ("RuntimeClass", "kata")} < found.keys()
+    assert ("Deployment", "scaleway-cloud-controller-manager") in found
+    port, secret = (found["ConfigMap", name]["data"]["greeting"] for name in ("cilium", "scaleway-csi"))
+    assert int(port) == final.find("machine", "features", "kubePrism", "port") and ("Secret", secret) in found
+    assert final.find("cluster", "network", "cni", "name") == "none" and final.find("cluster", "proxy", "disabled")

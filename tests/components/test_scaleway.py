@@ -211,6 +211,9 @@ def test_machines_that_wait_for_a_configuration_behind_an_open_port_are_named(mo
     assert warned("during-up", []) == [f"platform.talosApi.open: cp-01 and worker-01: {risk}"]
     assert warned("during-up", configured[:1]) == [f"platform.talosApi.open: worker-01: {risk}"]
     assert warned("during-up", configured) == warned(False, []) == []
+    rule = {"type": "scaleway:network:PublicGatewayPatRule", "outputs": {"createdAt": "2026-08-01T09:00:00Z"}}
+    (warning,) = warned(True, [*configured, rule])
+    assert "open to the whole Internet since 2026-08-01T09:00:00Z" in warning
 
 
 def test_volumes_are_there_when_the_machine_starts() -> None:

@@ -78,12 +78,20 @@ def test_a_new_version_is_a_new_password_for_the_user_and_then_in_the_secret_tho
     assert before not in printed and now not in printed, "nobody reads it without the key of the stack"
 
 
+def test_one_run_brings_a_new_password_to_both_sides(foundation: Rehearsal) -> None:
+    before, _ = at_scaleway(foundation)
+    wanted(foundation, 3)
+    foundation.up()
+    user, secret = at_scaleway(foundation)
+    assert secret == [user] and user != before
+
+
 def test_what_holds_data_stays_with_what_it_needs_and_the_rest_is_made_anew(foundation: Rehearsal) -> None:
     foundation.command(sys.executable, "-m", "cli", "destroy", "--stack", foundation.stack, "--yes")
     left = {name_of(each["urn"]) for each in foundation.state()}
     assert {"Instance instance", "Bucket uploads", "PrivateNetwork network", "Version password"} <= left
     assert not {"Guard guard", "GatewayNetwork gateway", "Namespace registry", "Secret session-key"} & left
-    wanted(foundation, 3)
+    wanted(foundation, 4)
     foundation.up()
     now = digest(password(foundation))
     assert at_scaleway(foundation) == (now, [now])
