@@ -40,6 +40,9 @@ files:
   extends: .open
   script:
     - pipelines/run validate
+  artifacts:
+    paths: [out/]
+    expire_in: 1 week
 
 # The lab is a network namespace, which a runner in a container may not make. The stack lab does without; others want
 # a runner that allows user namespaces.

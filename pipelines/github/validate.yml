@@ -20,6 +20,10 @@ jobs:
       - run: pipelines/run validate
         env:
           TARGET: origin/${{ github.base_ref }}
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: machine-configurations
+          path: out/
 
   rehearse:
     runs-on: ubuntu-24.04

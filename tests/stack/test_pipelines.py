@@ -24,6 +24,7 @@ from tests.stack.rehearsal import CHECKOUT, Rehearsal
 pytestmark = pytest.mark.stack
 
 OWN = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
+MERGED = ("CI_PIPELINE_SOURCE=push", "CI_COMMIT_BRANCH=main")
 PATCH = "patches/worker/70-own.yaml"
 SECRET = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
 
@@ -79,6 +80,9 @@ def test_a_request_gets_one_comment_and_a_merge_does_what_was_planned(lab: Rehea
     ended, texts = job(lab, tmp_path, target, "files", host="gitlab")
     assert (ended.returncode, texts) == (0, {}), ended.stdout + ended.stderr
     assert "+ machine.sysctls" in ended.stdout
+    rendered = (request / "out/lab/lab-worker-01/final.yaml").read_bytes()
+    assert b"vm.max_map_count" in rendered
+    SHOWN.append(("final.yaml", rendered))
 
     (request / "__main__.py").write_text("raise SystemExit('the program of the request')")
     (request / "patches/all/71-link.yaml").symlink_to("/etc/passwd")
@@ -95,8 +99,9 @@ def test_a_request_gets_one_comment_and_a_merge_does_what_was_planned(lab: Rehea
     assert f"`{PATCH}:3`" in comment["body"]
     assert 'machine.sysctls["vm.own"] (secret): changed' in comment["body"]
 
+    gitlab.commit(request)
     before, state = len(lab.journal()), kept(lab)
-    ended, _ = job(lab, tmp_path, "plan", "lab")
+    ended, _ = job(lab, tmp_path, *MERGED, "plan: [lab]", host="gitlab")
     assert ended.returncode == 0, ended.stdout + ended.stderr
     assert state and kept(lab) == state, "who plans may only read"
     plan = lab.run.project / "plan-lab.json"
@@ -105,14 +110,15 @@ def test_a_request_gets_one_comment_and_a_merge_does_what_was_planned(lab: Rehea
         ["update"]
     ]
     SHOWN.append((plan.name, plan.read_bytes()))
-    ended, _ = job(lab, tmp_path, "apply", "lab")
+    ended, _ = job(lab, tmp_path, *MERGED, "apply: [lab]", host="gitlab")
     assert ended.returncode == 0, ended.stdout + ended.stderr
     changed = {each["machine"] for each in lab.journal()[before:] if each["event"] == "configuration"}
     assert changed == {"lab-worker-01", "lab-worker-02"}
 
 
 def test_drift_is_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp_path: Path) -> None:
-    ended, texts = job(lab, tmp_path, "drift", "lab")
+    or_skip(gitlab_ci_local)
+    ended, texts = job(lab, tmp_path, "CI_PIPELINE_SOURCE=schedule", "drift: [lab]", host="gitlab")
     assert (ended.returncode, texts) == (0, {}), ended.stdout + ended.stderr
     text = lab.configurations()["lab-worker-01"].replace(
         "disableManifestsDirectory: true", "disableManifestsDirectory: false"
