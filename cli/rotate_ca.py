@@ -41,7 +41,7 @@ def rotate(options: argparse.Namespace, kind: str) -> int:
         tell(f"{stack.path.name} has a rotation that not all machines have yet: it goes on")
     else:
         place = f"secrets.rotations.{kind}"
-        state.set_number(stack, place, done + 1)
+        state.set_value(stack, place, done + 1)
         tell(f"{place} is {done + 1} in {stack.path.name} now: keep that under version control")
     pulumi.run(stack, "up", *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
     return 0

@@ -189,8 +189,8 @@ def set_secret(stack: StackFile, key: str, value: str) -> None:
     _run(engine(), stack, "config", "set", "--secret", f"{PROJECT}:{key}", given=value)
 
 
-def set_number(stack: StackFile, path: str, value: int) -> None:
-    """Put a number into the topology of a stack, below the cluster; raises CliError."""
+def set_value(stack: StackFile, path: str, value: int | str) -> None:
+    """Put a value into the topology of a stack, below the cluster; raises CliError."""
     _run(engine(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
 
 

@@ -11,10 +11,12 @@ from snapshots.settings import IDENTITY
 
 _ABOUT = f"""Makes an age key for the snapshots of a stack, once. Its secret half, the identity, becomes a secret of the
 stack, {IDENTITY}: encrypted in the stack file, as everything that `pulumi config set --secret` sets. Its public
-half, the recipient, is printed: write it into the stack file. A key that is there is shown and never replaced, because
-older snapshots need it. A second recipient whose identity is kept elsewhere helps when the passphrase is lost."""
+half, the recipient, is printed: write it into the stack file. A key that is there is shown. --rotate puts a new one
+in its place among the recipients, and keeps the old identity for older snapshots. A second recipient whose identity is
+kept elsewhere helps when the passphrase is lost."""
 _EPILOG = f"""examples:
   talos-stacks etcd key --stack prod
+  talos-stacks etcd key --stack prod --rotate
   pulumi config get {IDENTITY} --stack prod       # the identity itself, for a safe"""
 
 
@@ -22,20 +24,27 @@ def add(parsers: Parsers) -> None:
     """Put the command into the table."""
     parser = command(parsers, "key", run, summary="make the key of the snapshots", about=_ABOUT, epilog=_EPILOG)
     stack_option(parser, "PULUMI_STACK, else lab")
+    parser.add_argument("--rotate", action="store_true", help="use a new key from now on; the old ones are kept")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Show the recipient of the key, which is made where there is none."""
+    """Show the recipient of the newest key, which is made where there is none or another one is wanted."""
     stack = one(options)
     backup = topology_of(stack).backup
-    identity = state.config(stack).get(IDENTITY)
-    if identity is None:
-        identity = keys.new_identity()
-        state.set_secret(stack, IDENTITY, identity)
+    named = list(backup.recipients if backup else ())
+    known = state.config(stack).get(IDENTITY, "")
+    if options.rotate or not known:
+        known = f"{keys.new_identity()}\n{known}".strip()
+        state.set_secret(stack, IDENTITY, known)  # first: no snapshot may be for a key that nobody has
         tell(f"{IDENTITY} is a secret of the stack {stack.name} now; keep {stack.path.name} under version control")
-    recipient = keys.recipient_of(identity)
+    recipient, *older = (keys.recipient_of(str(each)) for each in keys.identities(known))
+    for index, each in enumerate(named):
+        if options.rotate and each in older:
+            state.set_value(stack, f"backup.recipients[{index}]", recipient)
+            named[index] = recipient
+            tell(f"backup.recipients[{index}] is the new key now; older snapshots can still be read")
     say(recipient)
-    if backup is None or recipient not in backup.recipients:
+    if recipient not in named:
         tell(f"write into {stack.path.name}, below the cluster, with a folder or s3://bucket/prefix:")
         tell(f"  backup: {{ recipients: [{recipient}], to: backups }}")
     return 0

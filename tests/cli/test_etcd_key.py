@@ -1,0 +1,40 @@
+"""The key of snapshots is rotated, with the real engine."""
+
+import shutil
+from pathlib import Path
+
+import pyrage
+import pytest
+
+from cli import stackfile, state
+from cli.main import main
+from snapshots import keys
+from snapshots.settings import IDENTITY
+from tests.cli.conftest import ROOT
+
+
+def test_a_new_key_takes_the_place_of_the_old_one_which_still_reads(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    old, safe = keys.new_identity(), keys.recipient_of(keys.new_identity())
+    monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
+    monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "of this test")
+    (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+    (tmp_path / "patches").mkdir()
+    with Path(shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path)).open("a") as file:
+        file.write(f"    backup: {{ recipients: [{safe}, {keys.recipient_of(old)}], to: backups }}\n")
+    stack = stackfile.read("lab", tmp_path)
+    state.create(stack)
+    state.set_secret(stack, IDENTITY, old)
+
+    assert main(["etcd", "key", "--rotate", "--stack", "lab", "--project", str(tmp_path)]) == 0
+
+    out, err = capsys.readouterr()
+    new = out.strip()
+    assert new != keys.recipient_of(old)
+    assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [safe, new]
+    assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
+    identities = keys.identities(state.config(stack)[IDENTITY])
+    for recipient in keys.recipients([new, keys.recipient_of(old)]):
+        assert pyrage.decrypt(pyrage.encrypt(b"snapshot", [recipient]), identities) == b"snapshot"
