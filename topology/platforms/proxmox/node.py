@@ -129,7 +129,7 @@ def serial_of(name: str) -> str:
 class ProxmoxNode(Node):
     """A virtual machine."""
 
-    cores: Annotated[Whole, Field(ge=1, le=8192)] = Field(examples=[4])
+    cores: Annotated[Whole, Field(ge=1, le=2304)] = Field(examples=[4])
     """Processor cores; Talos needs 2 on a control plane."""
     memory: Annotated[Whole, Field(ge=1024)] = Field(examples=[8192])
     """Memory in MiB, fixed; Talos needs 2048 on a control plane, 1024 on a worker."""
