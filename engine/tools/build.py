@@ -51,7 +51,8 @@ def build(plan: Plan, report: Callable[[str], None]) -> None:
             )
         report(f"==> building {program.parent.name}, once, about {plan.duration} on two cores")
         unfinished = program.with_name(f".{program.name}.{os.getpid()}")
-        flags = ["-ldflags", plan.linker] if plan.linker else []
+        # What only a debugger needs is left out: the build is faster, and the program smaller.
+        flags = ["-gcflags=all=-dwarf=false", "-ldflags", f"-s -w {plan.linker}"]
         command = [compiler, "build", "-v", "-o", str(unfinished), *flags, plan.package]
         try:
             run(command, plan.folder, report)
