@@ -46,7 +46,7 @@ async def take(
     failed = list[str]()
     async with patience.fleet(credentials) as fleet:
         for voter in await _voters(fleet, planes):
-            client = await fleet.client(next(plane for plane in planes if plane.name == voter.name))
+            client = await fleet.client(voter)
             try:
                 with place.writing(name) as file:
                     database = await seal(client.etcd_snapshot(), recipients, file)

@@ -109,7 +109,7 @@ async def _other_members(
 
     async def look(fleet: Fleet) -> Unmet | None:
         members = Etcd.of(await etcd.views(fleet, (*planes, *leaving)))
-        joined[:] = [seat.view.name for seat in members.seats if seat.view]
+        joined[:] = [seat.view.name for seat in members.seats if seat.view and seat.view.has_talos]
         reasons = [stranger(seat, members) for seat in members.strangers] if members.seats else [*members.doubts()]
         return _unmet("the etcd members to be control planes of the stack", reasons)
 

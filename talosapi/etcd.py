@@ -89,15 +89,14 @@ async def views(fleet: Fleet, planes: Sequence[Machine]) -> list[View]:
     found = list(await asyncio.gather(*(_view(fleet, plane) for plane in planes)))
     if seats := Etcd.of(found).seats:
         members = [seat.view for seat in seats]
-        known = zip(planes, found, strict=True)
-        found = [view for plane, view in known if view in members or has_talos(plane)]
+        found = [view for view in found if view in members or view.has_talos]
     strangers = [_Stranger.of(seat.member) for seat in Etcd.of(found).strangers]
     asked = await asyncio.gather(*(_view(fleet, stranger) for stranger in strangers))
     return found + [replace(view, in_file=False) for view in asked]
 
 
 async def _view(fleet: Fleet, machine: Machine) -> View:
-    view = View(machine.name, str(machine.address), up=None)
+    view = View(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
     try:
         client = await fleet.client(machine)
         service = (await client.services()).get("etcd")

@@ -14,6 +14,7 @@ class View:
     ``up``: its member works; False: the machine says that none runs on it; None: unknown. ``members`` is its own list,
     None where it gives none. ``said`` and ``cure`` tell why it is not up. ``answers``: something with data of its own
     does; a machine in maintenance mode has lost what it had. ``leads``: its member says that it is the leader.
+    ``has_talos`` tells a node from the kubeadm machine whose name and address it takes over.
     """
 
     name: str
@@ -26,6 +27,7 @@ class View:
     answers: bool = True
     in_file: bool = True
     leads: bool = False
+    has_talos: bool = True
 
 
 @dataclass(frozen=True)
