@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from components.snapshot import keep_snapshot
 from provider.machine import Machine
-from talosapi import Credentials, https
+from talosapi import Credentials, etcd, https
 from talosapi.cluster import wait_to_join
 from talosapi.conditions import Unmet
 from talosapi.fleet import has_talos
@@ -71,6 +71,23 @@ class BeforeTakingOver:
         if node.is_controlplane:
             await wait_to_join(node, self._planes, await self._credentials(), patience=self._patience)
         await self.begin()
+
+    async def serving(self, node: Node) -> None:
+        """Wait until a control plane that kept its address serves as the others do. Raises NotReady.
+
+        One at a new address is compared with the machine that it replaces, right before that one goes.
+        """
+        from provider.proof import serves_alike  # a preview asks no machine
+
+        async def another() -> Machine | Unmet:
+            views = await etcd.views(fleet, self._planes)
+            if others := [view for view in views if view.up and view.address != str(node.address)]:
+                return Machine.of(min(others, key=has_talos))
+            return Unmet("none is up", "restore the quorum first", "another control plane to compare it with")
+
+        async with self._patience.fleet(await self._credentials()) as fleet:
+            other = await until_met(node, another, self._patience)
+            await serves_alike(other, Machine.of(node), fleet, self._patience)
 
     async def begin(self) -> None:
         """Ask once a run whether the first machine may move, unless one did before, and keep a snapshot.

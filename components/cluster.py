@@ -129,7 +129,7 @@ class Cluster(pulumi.ComponentResource):
             opens_kubeadm=topology.move is not None,
             cloud=cloud_of(self._module, topology),
         )
-        self._rollout = Rollout(topology, self._ids, self._secrets.credentials, self._leaving, self._record.departures)
+        self._rollout = Rollout(topology, self._ids, self._secrets.credentials, self._leaving, self._record)
         self._reboots = Reboots(topology, self._module.WORDS.reboots)
         self._machine_gates = first_asked(self._reboots.hook, self._rollout.machine_gates)
         self._images = BootImages(plan.schematics.values(), self._talos, child)

@@ -123,7 +123,7 @@ class Record:
     memberships: set[str] = field(default_factory=set)
     """The names of machines that are drained and reset when they leave."""
     ended: set[str] = field(default_factory=set)
-    """The names of those that a refresh saw reset: they join again as new machines."""
+    """The names of those that a refresh saw reset, or back with kubeadm: they join again as new machines."""
     departures: set[str] = field(default_factory=set)
     """The names of machines of a kubeadm cluster that have gone, and that no refresh saw back."""
     kubeadm: set[str] = field(default_factory=set)

@@ -6,7 +6,7 @@ finds the machine still down, before another one is touched.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property, partial
 
 import pulumi
@@ -14,6 +14,7 @@ import pulumi
 from components.before_taking_over import BeforeTakingOver
 from components.before_upgrade import BeforeUpgrade
 from components.lifecycle import control_planes, way_of
+from components.record import Record
 from components.turns import LOOK, Turns
 from machineconfig import NodeFacts
 from machineconfig.impact import Impact, effects_of
@@ -42,22 +43,24 @@ class Rollout:
         schematics: Mapping[str, str],
         credentials: pulumi.Output[Credentials],
         leaving: Sequence[Node | KubeadmNode] = (),
-        departures: Collection[str] = (),
+        record: Record | None = None,
     ) -> None:
         """Plan nothing yet; ``schematics`` are the ids by node, ``credentials`` is the os:admin identity.
 
         ``leaving`` are control planes that retire at the end of the run: until then they are members like all others.
-        ``departures`` are the machines of a kubeadm cluster that have gone by the state.
+        ``record`` says how far a move from kubeadm has come.
         """
+        record = record or Record()
+        to_come = {node.name for node in topology.nodes if topology.move} - record.joined
         self._topology = topology
         self._planes = (*topology.controlplanes, *leaving)
         self._schematics = schematics
         self._secret = credentials
         self._patience = Patience(timeout=topology.rollout.timeout, report=pulumi.log.info)
-        self._turns = Turns(topology, leaving, self._credentials, self._patience)
+        self._turns = Turns(topology, leaving, self._credentials, self._patience, to_come)
         self._before_upgrade = BeforeUpgrade(topology, self._planes, schematics, self._credentials, self._patience)
         self._before_taking_over = BeforeTakingOver(
-            topology, self._planes, self._credentials, self._patience, departures
+            topology, self._planes, self._credentials, self._patience, record.departures
         )
         self._ends: list[pulumi.Resource] = []
         self._living: asyncio.Task[bool | None] | None = None
@@ -85,7 +88,7 @@ class Rollout:
         return pulumi.ResourceHookBinding(
             before_create=[pulumi.ResourceHook("a node may join", self._joining)],
             before_update=[told, pulumi.ResourceHook("a node may change", self._changing_configuration)],
-            after_create=[pulumi.ResourceHook("a node has joined", self._changed)],
+            after_create=[pulumi.ResourceHook("a node has joined", self._joined)],
             after_update=[pulumi.ResourceHook("a node is back", self._changed)],
             on_error=[pulumi.ErrorHook("a node failed", self._failed)],
         )
@@ -138,6 +141,12 @@ class Rollout:
         else:
             await self._answers(node)
         self._leave_to_the_provider(node)
+
+    async def _joined(self, args: pulumi.ResourceHookArgs) -> None:
+        await self._changed(args)
+        node, move = self._topology.node(args.name), self._topology.move
+        if move and any(old.address == node.address for old in move.control_planes):
+            await self._before_taking_over.serving(node)
 
     async def _first_configuration(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.move:

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from talosapi import Credentials, NotReady, etcd
 from talosapi.cluster import wait_member, wait_others
@@ -36,10 +36,15 @@ class Turns:
         leaving: Sequence[Node | KubeadmNode],
         credentials: Callable[[], Awaitable[Credentials]],
         patience: Patience,
+        to_come: Collection[str],
     ) -> None:
-        """Begin with nobody changing; ``leaving`` are control planes that retire, ``credentials`` gives os:admin."""
+        """Begin with nobody changing; ``leaving`` are control planes that retire, ``credentials`` gives os:admin.
+
+        Nodes that are still ``to_come`` in a move from kubeadm are not sick: they cannot come before their turn.
+        """
         self._topology = topology
         self._leaving = leaving
+        self._present = [node for node in topology.nodes if node.name not in to_come]
         self._credentials = credentials
         self._patience = patience
         self._free = {
@@ -148,7 +153,7 @@ class Turns:
         return await asyncio.shield(self._sick[role])
 
     async def _look_for_sick(self, role: MachineType) -> frozenset[str]:
-        machines = [node for node in self._topology.nodes if node.machine_type == role]
+        machines = [node for node in self._present if node.machine_type == role]
         healthy = control_plane() if role == "controlplane" else (unless_in_maintenance(*WORKER),)
         wanted = [(machine, healthy) for machine in machines]
         return frozenset(await not_ready(wanted, await self._credentials(), patience=LOOK))

@@ -11,12 +11,14 @@ import pytest
 import yaml
 
 from components import rollout, turns
+from components.record import Applied, Record
 from components.rollout import Rollout
 from components.turns import RolloutStopped
 from talosapi import Credentials, NotReady, waiting
 from talosapi.conditions import WORKER
 from talosapi.quorum import Decision
 from tests.stack.rehearsal import CHECKOUT
+from tests.topology.stacks import valid
 from topology import Topology, load
 
 Hook = Callable[[Any], Awaitable[None]]
@@ -249,6 +251,20 @@ async def test_a_sick_control_plane_waits_for_the_health_of_others_only_where_it
     else:
         await sick.run()
     assert health.stood_by == stands_by
+
+
+@pytest.mark.parametrize("joined", [[], ["worker-1"]])
+async def test_a_move_from_kubeadm_waits_only_for_sick_workers_that_have_joined(
+    health: Health, monkeypatch: pytest.MonkeyPatch, joined: list[str]
+) -> None:
+    monkeypatch.setattr(turns, "_LATE", 0)
+    health.ill.add("worker-1")
+    new = {"name": "worker-2", "role": "worker", "address": "192.168.1.132", "installDisk": {"serial": "W2"}}
+    topology = load(valid("kubeadm", lambda raw: raw["nodes"].append(new)))
+    record = Record(nodes={name: Applied(f"urn::{name}", "", "") for name in joined})
+    moving = Rollout(topology, {}, pulumi.Output.from_input(Credentials(b"", b"", b"")), record=record)
+    await Change(moving, topology, "worker-2").begin()
+    assert health.waited_for == joined
 
 
 @pytest.mark.parametrize("living", [False, None])
