@@ -97,10 +97,13 @@ class World:
         return (await self._succeed(found) if state == "off" else None) or found.describe()
 
     async def join(self, machine: str) -> dict[str, Any]:
-        """Have a machine of kubeadm's join as a new one."""
+        """Have a machine of kubeadm's join as a new one, also in place of a node with its address that was reset."""
         found = self._find(machine)
         if not isinstance(found, KubeadmMachine):
             raise ValueError(f"{found.name} is no machine of kubeadm's")
+        successor = self._world.find(found.part.address)
+        if successor and successor.describe()["stage"] == "maintenance":
+            await successor.delete()
         self._refuse_taken(found)
         await found.join()
         return found.describe()
@@ -159,8 +162,8 @@ class World:
 
     async def _succeed(self, machine: Machine | KubeadmMachine) -> dict[str, Any] | None:
         """Boot Talos where an old machine stood, if it is to become one of Talos's; return what is there then."""
-        hardware = self._waiting.pop(machine.name, None)
-        return await self.create(hardware) if hardware else None
+        hardware = self._waiting.get(machine.name)
+        return await self.create(hardware) if hardware and not self._world.find(hardware["address"]) else None
 
     def _old_at(self, address: str) -> KubeadmMachine | None:
         old = self.kubeadm.find(address) if self.kubeadm else None

@@ -32,13 +32,14 @@ async def depart(departure: Departure, credentials: Credentials, report: Report,
 
 
 async def is_back(departure: Departure, credentials: Credentials) -> bool | None:
-    """Tell whether a machine that went has a Node again; None where that is not known."""
+    """Tell whether a machine that went has a Node of its own again; None where that is not known."""
     patience = Patience(timeout=15)
     try:
         async with patience.fleet(credentials) as fleet:
-            return await MachineNode(departure, fleet, patience).read() is not None
+            node = await MachineNode(departure, fleet, patience).read()
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return None
+    return node is not None and (node.is_foreign or not departure.address_is_kept)
 
 
 class _Departing:

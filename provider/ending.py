@@ -104,6 +104,9 @@ class _Ending:
             if isinstance(state, Unmet):
                 return state
             member, node = await self._left_behind()
+            if state is State.IS_SILENT and node and node.is_foreign:
+                self._patience.report(f"{label(self._machine)}: runs {node.system}, not Talos, and is left alone")
+                return Seen(state, member=False, node=False)
             if member is None:
                 cure = "`talosctl etcd members` on each of them says what they know; restore the quorum first"
                 return Unmet("none of them says so", cure, "the control planes to say who the members of etcd are")

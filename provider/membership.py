@@ -5,11 +5,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from provider.inputs import Kinds, mistakes
-from provider.machine import MAINTENANCE, TASK, Task, task
+from provider.machine import TASK, Task, task
 from provider.unknown import UNKNOWN
 
 REMOVED = "removed"
 """A control plane that runs, and is no member of etcd any more."""
+KUBEADM = "kubeadm"
+"""The stage of a node whose address belongs to the kubeadm machine that it is to replace."""
 
 
 @dataclass(frozen=True)
@@ -44,5 +46,5 @@ def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 def ended(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return why what is on record is no membership any more: seen by a refresh, or another machine is wanted."""
-    seen = [name for name, value in (("stage", MAINTENANCE), ("etcd", REMOVED)) if state.get(name) == value]
+    seen = [name for name in ("stage", "etcd") if state.get(name)]
     return [*seen, *(name for name in _IDENTITY if inputs.get(name) not in (state.get(name), UNKNOWN))]

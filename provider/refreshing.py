@@ -11,8 +11,8 @@ from provider.manifests import STAGED, UNLISTED, Manifests
 from provider.manifests_applying import Applying
 from provider.manifests_listing import listing
 from provider.manifests_pruning import Pruning
-from provider.membership import REMOVED, Membership
-from provider.node import ready_api
+from provider.membership import KUBEADM, REMOVED, Membership
+from provider.node import MachineNode, ready_api
 from provider.seat import EtcdSeat
 from talosapi import Credentials, CredentialsError, NotReady, TalosError
 from talosapi.components import images
@@ -41,11 +41,21 @@ async def membership(of: Membership, credentials: Credentials, *, patience: Pati
         try:
             status = await (await fleet.client(of.machine)).machine_status()
         except TalosError:
-            return {"stage": MAINTENANCE} if await in_maintenance(fleet, of.machine) else {}
+            if await in_maintenance(fleet, of.machine):
+                return {"stage": MAINTENANCE}
+            return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(of, fleet, patience) else {}
         if not of.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
         taken = await EtcdSeat(of, fleet, patience).taken()
         return {"etcd": REMOVED} if taken is False else {}
+
+
+async def _is_foreign(of: Membership, fleet: Fleet, patience: Patience) -> bool:
+    try:
+        node = await MachineNode(of, fleet, patience).read()
+    except (NotReady, KubernetesError):
+        return False
+    return node is not None and node.is_foreign
 
 
 async def kubernetes(

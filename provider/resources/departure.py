@@ -24,11 +24,8 @@ class DepartureResource(Resource):
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say whether somebody has started it again; where its address is another machine's, nobody can."""
+        """Say whether somebody has started it again."""
         from provider.departing import is_back
 
-        given = Departure.of(state)
-        if given.address_is_kept:
-            return {}
-        back = await is_back(given, call.credentials)
+        back = await is_back(Departure.of(state), call.credentials)
         return {} if back is None else {BACK: back or None}

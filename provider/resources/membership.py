@@ -36,7 +36,7 @@ class MembershipResource(Resource):
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say whether it waits for a configuration, or was removed from etcd."""
+        """Say whether it waits for a configuration, went back to kubeadm, or was removed from etcd."""
         from provider import refreshing
 
         return {"stage": None, "etcd": None, **await refreshing.membership(Membership.of(state), call.credentials)}

@@ -12,13 +12,19 @@ import pytest
 
 from kubeapi import DrainError, Node
 from machinery import client_certificate
+from provider import refreshing
 from provider.departing import depart, is_back
 from provider.departure import Departure
+from provider.ending import end
 from provider.machine import KubeadmMachine, Machine
+from provider.membership import Membership
 from provider.node import MachineNode
 from provider.refused import Refused
-from talosapi import Credentials, etcd
-from talosapi.cluster import wait_to_join
+from snapshots.keys import new_identity, recipient_of
+from snapshots.places import Place
+from snapshots.taking import take
+from talosapi import Client, Credentials, etcd
+from talosapi.cluster import wait_others, wait_to_join
 from talosapi.errors import NotReady
 from talosapi.kubeadm import Access
 from talosapi.members import Etcd
@@ -67,6 +73,38 @@ async def test_the_members_are_known_without_a_machine_api(cluster: Lab) -> None
         client = await fleet.client(machines(cluster)[0])
         snapshot = b"".join([piece async for piece in client.etcd_snapshot()])
         assert len(snapshot) % 512 == 32, "a database and its hash"
+
+
+def without_talos(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No machine API answers, and the Nodes name another system."""
+    connect = Client.__init__
+    monkeypatch.setattr(Client, "__init__", lambda *given, **named: connect(*given, **named | {"port": 1}))
+    monkeypatch.setattr(Node, "is_foreign", True)
+
+
+async def test_nodes_that_will_keep_name_and_address_are_not_mistaken_for_the_old_machines(
+    cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    without_talos(monkeypatch)
+    old, who, patience = machines(cluster), credentials(cluster), Patience(timeout=20)
+    new = [Machine(each.name, each.address) for each in old]
+    await wait_others(new[0], new, who, patience=patience, leaving=old)
+    place, recipients = Place("kept", tmp_path), [recipient_of(new_identity())]
+    assert (await take("old", [*new, *old], who, place, recipients, patience=patience)).size
+
+
+async def test_a_machine_that_has_its_address_back_is_seen_and_left_alone(
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node, who, said = Machine("cp3", cluster.named("cp3").hardware.address), credentials(cluster), list[str]()
+    gone = departure(cluster, "cp3", successor=node)
+    membership = Membership(node, True, machines(cluster), 30.0, 5.0, False, labels=(), reboot=True)
+    assert await is_back(gone, who) is False, "the Node is that of its successor"
+    without_talos(monkeypatch)
+    assert await refreshing.membership(membership, who) == {"stage": "kubeadm"}
+    await end(membership, who, said.append)
+    assert "is left alone" in said[-1] and not cluster.events("etcd-left")
+    assert await is_back(gone, who) is True
 
 
 async def test_a_control_plane_is_switched_off_when_the_others_can_do_without_and_leaves_then(cluster: Lab) -> None:

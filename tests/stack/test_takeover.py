@@ -75,9 +75,7 @@ def on_openstack(moving: Rehearsal, _: Json) -> None:
     """
     moving.topology = topology = of_stack("takeover")
     topology["versions"]["talos"], topology["apiServer"]["encryption"] = "v1.14.1", "reads"
-    first, *_, worker, other = topology["nodes"]
-    topology["nodes"] = [first | {"name": "master-1", "address": "10.30.0.11"}, worker, other]
-    topology["rollout"] = {"workersAtOnce": 2}
+    topology["nodes"][0] |= {"name": "master-1", "address": "10.30.0.11"}
 
 
 @pytest.mark.exhaustive
@@ -102,11 +100,11 @@ def test_a_machine_that_keeps_its_name_and_address_goes_after_a_clean_preflight(
     if "server" not in first:
         assert off == ["master-1"]
         return
-    assert off == [] and len(moving.journal("server-stopped")) == 3, "nobody had to do anything"
-    assert [each["port"] for each in moving.journal("port-detached")] == [moving.topology["nodes"][1]["port"]]
+    assert off == [] and len(moving.journal("server-stopped")) == 5, "nobody had to do anything"
+    assert [each["port"] for each in moving.journal("port-detached")] == [moving.node("takeover-worker-01")["port"]]
     things = json.loads((moving.run.folder / "openstack.json").read_text())["things"].values()
     members = sorted(each["member"][1] for each in things if each["kind"] == "member")
-    assert members == ["10.30.0.11", "10.30.0.12", "10.30.0.13"]
+    assert members == ["10.30.0.11", "10.30.0.32", "10.30.0.33"]
 
 
 def killed_at_the_next_step(rehearsal: Rehearsal) -> bool:
@@ -131,25 +129,41 @@ def is_back(rehearsal: Rehearsal, name: str) -> bool:
     return found["joined"] and (found["etcd"] is None or found["etcd"]["healthy"])
 
 
-@pytest.mark.exhaustive
-def test_the_way_back_is_open_while_a_master_of_kubeadms_is_left(moving: Rehearsal) -> None:
-    """The last node goes first: the machine that it replaced joins anew, then it is reset, as docs/kubeadm.md says.
+def some_keep_their_places(moving: Rehearsal, _: Json) -> None:
+    """The first machine of each kind is new. The others keep their addresses, and one its name too."""
+    moving.node("cp-2").update(name="master-2", address="10.5.0.12")
+    moving.node("cp-3")["address"], moving.node("worker-2")["address"] = "10.5.0.13", "10.5.0.22"
+    moving.topology["rollout"] = {"timeout": 300}
+    moving.topology["kubeadm"]["upTo"] = "worker-2"
 
-    Then the same stack goes all the way.
-    """
-    before, admin = keys(moving, "10.5.0.13"), str(moving.run.folder / "kubeadm/admin.conf")
-    moving.topology["rollout"]["timeout"] = 300
-    moving.topology["kubeadm"]["upTo"] = "worker-1"
+
+def undo(moving: Rehearsal, node: str, old: str) -> None:
+    """Undo one step as docs/kubeadm.md says: the old machine joins first, unless the node has its address."""
+    moving.topology["kubeadm"]["upTo"] = node
     moving.save()
+    stack = ("--project", str(moving.project), "--stack", moving.stack)
+    reset = partial(moving.command, sys.executable, "-m", "cli", "reset", node, "--yes", *stack)
+    is_kept = any(each["address"] == moving.node(node)["address"] for each in moving.topology["kubeadm"]["nodes"])
+    if is_kept:
+        reset()
+    control.join(old, at=moving.run.socket)
+    eventually(partial(is_back, moving, old), within=120, what=f"{old} to be back")
+    if not is_kept:
+        reset()
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("moving", [some_keep_their_places], indirect=True)
+def test_the_way_back_is_open_while_a_master_of_kubeadms_is_left(moving: Rehearsal) -> None:
+    """All steps are undone, the last one first. Then the same stack goes all the way."""
+    before, admin = keys(moving, "10.5.0.13"), str(moving.run.folder / "kubeadm/admin.conf")
     with owner(moving):
         goes_on(moving)
-    for node, old in (("worker-1", "old-1"), ("cp-2", "master-2"), ("cp-1", "master-1")):
-        moving.topology["kubeadm"]["upTo"] = node
-        moving.save()
-        control.join(old, at=moving.run.socket)
-        eventually(partial(is_back, moving, old), within=60, what=f"{old} to be back")
-        stack = ("--project", str(moving.project), "--stack", moving.stack)
-        moving.command(sys.executable, "-m", "cli", "reset", node, "--yes", *stack)
+    undo(moving, "worker-2", "old-2")
+    undo(moving, "worker-1", "old-1")
+    undo(moving, "master-2", "kubeadm-master-2")
+    undo(moving, "cp-1", "master-1")
     nodes = json.loads(moving.command(sys.executable, str(CHECKOUT / "tests/stack/nodes.py"), admin))
     assert nodes == {name: [] for name in ("master-1", "master-2", "master-3", "old-1", "old-2")}
     after = keys(moving, "10.5.0.11")
@@ -162,5 +176,5 @@ def test_the_way_back_is_open_while_a_master_of_kubeadms_is_left(moving: Rehears
     assert len(moving.journal("etcd-member-added")) == joined
     with owner(moving) as off:
         goes_on(moving, "--refresh")
-    assert off[:2] == ["master-1", "master-2"] and off[-1] == "master-3"
+    assert off == ["master-1", "master-2", "old-1", "old-2", "master-3"]
     is_whole(moving, before)
