@@ -1,18 +1,20 @@
 """The Kubeconfig call: an administrator's kubeconfig, as a tar.gz with one file."""
 
-import asyncio
 import gzip
 import io
 import tarfile
 from collections.abc import AsyncIterator
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from functools import cache
+
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from lab.machine.dispatch import Call
 from lab.machine.lifecycle import control_plane_only
 from lab.machine.pki import Authority
 from lab.machine.settings import Settings
-from machinery import KeyPair, client_certificate, kubeconfig_of
+from machinery import KeyPair, kubeconfig_of
+from machinery.pki import CLIENT, issue, named
 from talosapi.gen.common_pb2 import Data
 
 _LIFETIME = timedelta(days=365)
@@ -21,8 +23,7 @@ _LIFETIME = timedelta(days=365)
 async def kubeconfig(call: Call) -> AsyncIterator[Data]:
     """Issue a client certificate and pack the file."""
     control_plane_only(call, "kubeconfig")
-    # Beside the event loop, in which the lab's load balancers are.
-    text = (await asyncio.to_thread(admin_kubeconfig, call.session.settings)).encode()
+    text = admin_kubeconfig(call.session.settings).encode()
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         entry = tarfile.TarInfo("kubeconfig")
@@ -41,6 +42,7 @@ def admin_kubeconfig(settings: Settings) -> str:
 
 @cache
 def _administrator(authority: Authority) -> KeyPair:
-    """Issue one certificate for all who ask: an RSA key, as kubeadm's CA asks for, takes seconds to make."""
+    """Issue one certificate for all who ask. Its key is ECDSA under any CA: an RSA key takes seconds to make."""
     pair = KeyPair(authority.crt.decode(), authority.key.decode())
-    return client_certificate(pair, "system:masters", "admin", _LIFETIME)
+    key = ec.generate_private_key(ec.SECP256R1())
+    return issue(pair, key, named("system:masters", "admin"), [CLIENT], now=datetime.now(UTC), lifetime=_LIFETIME)
