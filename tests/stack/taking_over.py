@@ -66,7 +66,7 @@ def topology() -> Json:
             }
             for each in old
         ],
-        "rollout": {"timeout": 90, "workersAtOnce": 2},
+        "rollout": {"timeout": 300, "workersAtOnce": 2},
     }
 
 

@@ -133,7 +133,7 @@ def some_keep_their_places(moving: Rehearsal, _: Json) -> None:
     """The first machine of each kind is new. The others keep their addresses, and one its name too."""
     moving.node("cp-2").update(name="master-2", address="10.5.0.12")
     moving.node("cp-3")["address"], moving.node("worker-2")["address"] = "10.5.0.13", "10.5.0.22"
-    moving.topology["rollout"] = {"timeout": 300}
+    del moving.topology["rollout"]["workersAtOnce"]
     moving.topology["kubeadm"]["upTo"] = "worker-2"
 
 

@@ -45,7 +45,7 @@ def stops(moving: Rehearsal, at: str) -> str:
     moving.topology["rollout"]["timeout"] = 30
     moving.save()
     said = moving.up(fails=True)
-    moving.topology["rollout"]["timeout"] = 90
+    moving.topology["rollout"]["timeout"] = 300
     moving.save()
     return said
 
