@@ -38,7 +38,7 @@ def test_machines_that_are_still_kubeadm_s_are_named_as_what_they_are() -> None:
     seen = Seen({}, Upkeep(Etcd.of(views), {}, None), {}, foreign=frozenset({"node-1.example.net"}))
     doubts = [line for line in _of_cluster(topology, seen) if line.startswith("etcd: there is also")]
     assert len(doubts) == 1 and "there is also else" in doubts[0]
-    assert list(_todo(Wanted(topology.model_copy(update={"nodes": ()}), None, None), seen)) == [
+    assert list(_todo(Wanted(topology.model_copy(update={"nodes": ()}), None, {}), seen)) == [
         "master-2: is still kubeadm's; cp-2 takes its place",
         "node-1.example.net: is still kubeadm's; worker-1 takes its place",
     ]
