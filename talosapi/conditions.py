@@ -1,6 +1,7 @@
 """What is asked of machines: named conditions, each of which says what is unmet or None."""
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
@@ -98,6 +99,9 @@ async def _booted(fleet: Fleet, machine: Machine) -> Unmet | None:
         return None
     reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
     seen = f"it is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
+    with contextlib.suppress(TalosError):
+        if "etcd" in reasons and (await (await fleet.client(machine)).etcd_status()).is_learner:
+            return Unmet(f"{seen}, and its member is a learner that does not vote yet", _etcd_cure(machine))
     return Unmet(seen, f"`talosctl -n {machine.address} services` and `... dmesg` say how far it is")
 
 

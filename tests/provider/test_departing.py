@@ -24,7 +24,7 @@ from snapshots.keys import new_identity, recipient_of
 from snapshots.places import Place
 from snapshots.taking import take
 from talosapi import Client, Credentials, etcd
-from talosapi.cluster import wait_others, wait_to_join
+from talosapi.cluster import wait_member, wait_others, wait_to_join
 from talosapi.errors import NotReady
 from talosapi.kubeadm import Access
 from talosapi.members import Etcd
@@ -189,11 +189,15 @@ async def test_pods_that_a_budget_holds_are_named_and_the_machine_takes_pods_aga
 async def test_nobody_goes_while_the_new_member_stays_a_learner(cluster: Lab) -> None:
     await cluster.named("cp3").power_off()
     await depart(departure(cluster, "cp3"), credentials(cluster), lambda _: None)
-    cluster.faults.set("cp3", "etcd-slow", stalls=1)
+    cluster.faults.set("cp3", "etcd-behind")
     added = len(cluster.events("etcd-member-added", "cp3"))
     joins = asyncio.create_task(joins_again(cluster, "cp3"))
     try:
         await until(lambda: len(cluster.events("etcd-member-added", "cp3")) > added, "a learner")
+        new = Machine("cp3", cluster.named("cp3").hardware.address)
+        with pytest.raises(NotReady, match=r"a learner that does not vote yet; .*logs etcd"):
+            await wait_member(new, [new], credentials(cluster), patience=Patience(timeout=8))
+        cluster.faults.set("cp3", "etcd-slow", stalls=1)
         with pytest.raises(NotReady, match=r"to be up and vote, before another one joins; last seen: cp3 is not up"):
             await wait_to_join(
                 KubeadmMachine("cp4", "127.0.0.1"),
@@ -206,5 +210,5 @@ async def test_nobody_goes_while_the_new_member_stays_a_learner(cluster: Lab) ->
         ):
             await depart(departure(cluster, "cp2", timeout=6.0), credentials(cluster), lambda _: None)
     finally:
-        cluster.faults.clear("cp3", "etcd-slow")
+        cluster.faults.clear("cp3", None)
     await joins
