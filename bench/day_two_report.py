@@ -17,7 +17,7 @@ def write(upgrade: "Upgrade", look: "Look", document: Path) -> str:
     text = document.read_text(encoding="utf-8") if document.exists() else "# Benchmarks\n"
     before, found, rest = text.partition(BEGIN)
     after = rest.partition(END)[2] if found else "\n"
-    told = section(upgrade, look, os.getloadavg()[2], os.cpu_count() or 1)
+    told = section(upgrade, look, os.getloadavg()[1], os.cpu_count() or 1)
     head = before if found else f"{before.rstrip()}\n\n"
     document.write_text(f"{head}{BEGIN}\n{told}\n{END}{after}", encoding="utf-8")
     return told

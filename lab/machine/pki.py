@@ -13,6 +13,8 @@ from machinery import KeyPair, pki
 from machinery.pki import issue, named
 from talosapi.tls import load_identity
 
+CURVE = "prime256v1"
+"""For handshakes inside the lab. Some systems prefer P-384, which takes fifteen times as long."""
 _VALIDITY = timedelta(hours=24)  # as Talos's own short-lived certificates
 _SLACK = timedelta(minutes=5)
 
@@ -68,7 +70,7 @@ def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, 
     """TLS for a listener; ``clients`` are the PEM authorities that client certificates must come from."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.set_ecdh_curve("prime256v1")  # some systems prefer P-384, which takes fifteen times as long
+    context.set_ecdh_curve(CURVE)
     if clients:
         context.load_verify_locations(cadata=clients.decode())
         context.verify_mode = ssl.CERT_REQUIRED if required else ssl.CERT_OPTIONAL
@@ -81,6 +83,7 @@ def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, 
 def client_context(authority: bytes, pair: Pair | None = None, *, h2: bool = False) -> ssl.SSLContext:
     """TLS for a call to a server whose certificate ``authority`` (PEM) vouches for."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.set_ecdh_curve(CURVE)
     context.load_verify_locations(cadata=authority.decode())
     if h2:
         context.set_alpn_protocols(["h2"])

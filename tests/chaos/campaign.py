@@ -74,7 +74,7 @@ class Campaign:
 
     def _kill_after(self) -> int:
         """Choose after how many events a run is killed; 0 lets it end."""
-        return self._random.randint(1, 8) if self._random.random() < 0.6 else 0
+        return self._random.choice((1, 1, 1, 2, 2, 3, 5)) if self._random.random() < 0.85 else 0
 
     def _command(self) -> int:
         said = self._act(COMMANDS)

@@ -1,6 +1,9 @@
-"""Some rounds of chaos; `make chaos N=1000` does more."""
+"""Two hundred steps of chaos; `make chaos N=1000` does more."""
 
+import subprocess
+import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -8,20 +11,30 @@ import pytest
 from tests.chaos.campaign import campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.swift import SwiftCluster
+from tests.stack.rehearsal import CHECKOUT
 
 pytestmark = pytest.mark.stack
 
 SEEDS = (20261223, 20261201, 7)
 """Some to begin with, and every one that ever failed."""
-STEPS = {"swift": 12, "engine": 3, "exhaustive": 300}
+STEPS = {"swift": 67, "engine": 3, "exhaustive": 300}
 """After how many the last round ends."""
 
 
+def make_chaos(seed: int) -> "subprocess.CompletedProcess[str]":
+    command = [sys.executable, "-m", "tests.chaos", "--steps", str(STEPS["swift"]), "--seed", str(seed)]
+    return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.timeout(2400)
 def test_every_round_ends_with_nothing_left_to_do_and_no_invariant_broken(
-    tmp_path: Path, record_property: Callable[[str, object], None]
+    record_property: Callable[[str, object], None],
 ) -> None:
-    with campaign(SwiftCluster(tmp_path), SEEDS[0], print) as chaos:
-        record_property("steps", chaos.run(STEPS["swift"]))
+    """A cluster for each seed, side by side: most of a round is waiting for etcd."""
+    with ThreadPoolExecutor(len(SEEDS)) as clusters:
+        for ended in clusters.map(make_chaos, SEEDS):
+            assert ended.returncode == 0, ended.stdout + ended.stderr
+    record_property("steps", STEPS["swift"] * len(SEEDS))
 
 
 def test_so_does_every_round_with_the_engine(tmp_path: Path, record_property: Callable[[str, object], None]) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from lab.machine.pki import CURVE
 from talosapi.kubernetes import Identity
 from tests.stack.rehearsal import CHECKOUT, LONGEST_RUN, Json, Rehearsal
 
@@ -37,7 +38,9 @@ def arguments() -> tuple[str, ssl.SSLContext, Path]:
     """Return what the script was given: the URL of the API, who asks, and the file that ends it."""
     kubeconfig = Path(sys.argv[1]).read_text()
     url = next(line.split()[-1] for line in kubeconfig.splitlines() if line.strip().startswith("server:"))
-    return next(iter(sys.argv[3:]), url), Identity.of(kubeconfig).context(), Path(sys.argv[2])
+    context = Identity.of(kubeconfig).context()
+    context.set_ecdh_curve(CURVE)  # it connects five times a second
+    return next(iter(sys.argv[3:]), url), context, Path(sys.argv[2])
 
 
 def ready() -> None:
