@@ -19,7 +19,9 @@ def called() -> str:
 
 
 def obstacle(engine: Path, arguments: Sequence[str]) -> str:
-    """Return why a command finds no stack, empty where it does or where the engine says it well."""
+    """Return why a command finds no stack or must not run; empty where it may, or where the engine says it well."""
+    if {"--logflow", "--logflow=true"} & {*arguments}:
+        return "with --logflow, provider plugins can log private keys in clear: leave it out; -v=9 alone shows none"
     if len(arguments) != 3 or arguments[0] not in ABOUT_A_STACK or arguments[1] != "--stack":
         return ""
     stack = arguments[2]

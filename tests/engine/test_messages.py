@@ -52,3 +52,8 @@ def test_other_commands_are_the_engines_own_business(engine: Path) -> None:
 def test_an_engine_that_is_not_on_path_is_called_as_the_makefile_does(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
     assert messages.explained(NOT_LOGGED_IN, "mine").endswith("with `.venv/bin/talos-stacks-pulumi login`")
+
+
+def test_plugins_are_not_told_to_log_what_they_are_given(tmp_path: Path) -> None:
+    assert "private keys in clear" in messages.obstacle(tmp_path / "pulumi", ["refresh", "-v=9", "--logflow"])
+    assert messages.obstacle(tmp_path / "pulumi", ["refresh", "-v=9"]) == ""

@@ -10,6 +10,7 @@ from secrets import token_hex
 
 import pytest
 
+from lab.plugins import real_plugins
 from machinery.secrets import encoded
 from tests.kubeadm.authorities import packed, pki
 from tests.stack.leaks import A_KEY, Processes, files, leaks, secrets_of
@@ -26,8 +27,8 @@ REGISTRY = """machine:
   env:
     CHANGE: "{change}"
 """
-NOISY = ("--logtostderr", "--logflow", "-v=9")
-"""As much as the engine and the plugins ever say."""
+NOISY = ("--logtostderr", "-v=9", *(() if real_plugins() else ("--logflow",)))
+"""As much as the engine and our own plugins say. The real Talos plugin would log its inputs: docs/operations.md."""
 UP = ("up", "--yes", "--skip-preview", "--non-interactive")
 
 
