@@ -98,6 +98,11 @@ class Applied:
         """The images of its configuration."""
         return Images.of(self.text)
 
+    def differs_by_installer_only(self, text: str) -> bool:
+        """Whether another configuration names another installer, and is otherwise the same byte for byte."""
+        old, new = self.images.installer, Images.of(text).installer
+        return old != new and self.text.replace(old, new, 1) == text
+
 
 @dataclass(frozen=True)
 class Running:

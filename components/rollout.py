@@ -48,11 +48,12 @@ class Rollout:
         """Plan nothing yet; ``schematics`` are the ids by node, ``credentials`` is the os:admin identity.
 
         ``leaving`` are control planes that retire at the end of the run: until then they are members like all others.
-        ``record`` says how far a move from kubeadm has come.
+        ``record`` says what was applied, and how far a move from kubeadm has come.
         """
         record = record or Record()
         to_come = {node.name for node in topology.nodes if topology.move} - record.joined
         self._topology = topology
+        self._applied = record.nodes
         self._planes = (*topology.controlplanes, *leaving)
         self._schematics = schematics
         self._secret = credentials
@@ -159,10 +160,25 @@ class Rollout:
         await self._configuration(args, node)
 
     async def _changing_configuration(self, args: pulumi.ResourceHookArgs) -> None:
-        if await self.living() is not False:
+        node = self._topology.node(args.name)
+        if await self.living() is not False and not await self._follows_its_upgrade(node, args):
             await self._no_control_plane_leaves()
-            await self._turns.begin(self._topology.node(args.name), partial(self._next_configuration, args))
-        self._leave_to_the_provider(self._topology.node(args.name))
+            await self._turns.begin(node, partial(self._next_configuration, args))
+        self._leave_to_the_provider(node)
+
+    async def _follows_its_upgrade(self, node: Node, args: pulumi.ResourceHookArgs) -> bool:
+        """Whether only the name of the installer changes, which nothing that runs reads: that needs no turn.
+
+        The machine is asked too, because undoing an edit by hand could reboot it.
+        """
+        applied = self._applied.get(node.name)
+        if applied is None or not applied.differs_by_installer_only(await _text(args)):
+            return False
+        try:
+            async with LOOK.fleet(await self._credentials()) as fleet:
+                return await (await fleet.client(node)).machine_configuration() == applied.text
+        except TalosError:
+            return False
 
     def _leave_to_the_provider(self, node: Node) -> None:
         """Say every now and then that it is the provider that is waited for: it says nothing itself."""
@@ -248,7 +264,7 @@ class Rollout:
         await self._answers(node)
         if self._topology.rollout.apply_mode not in _REBOOTING:
             return
-        text = str(await pulumi.Output.from_input((args.new_inputs or {})["machineConfigurationInput"]).future())
+        text = await _text(args)
         boots = await self._boots(node, text)
         if boots is None:
             await self._may_go_down(node)
@@ -297,6 +313,10 @@ class Rollout:
         credentials = await self._secret.future()
         assert credentials is not None  # noqa: S101 - hooks run in updates only, where the secrets are known
         return credentials
+
+
+async def _text(args: pulumi.ResourceHookArgs) -> str:
+    return str(await pulumi.Output.from_input((args.new_inputs or {})["machineConfigurationInput"]).future())
 
 
 async def _no_reboot_of_ours(_: Node) -> None:

@@ -5,6 +5,7 @@ import re
 from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
@@ -14,7 +15,7 @@ from components import rollout, turns
 from components.record import Applied, Record
 from components.rollout import Rollout
 from components.turns import RolloutStopped
-from talosapi import Credentials, NotReady, waiting
+from talosapi import Code, Credentials, NotReady, TalosError, waiting
 from talosapi.conditions import WORKER
 from talosapi.quorum import Decision
 from tests.stack.rehearsal import CHECKOUT
@@ -291,3 +292,29 @@ async def test_a_change_waits_unless_the_cluster_surely_does_not_live(
     assert all(task.done() for task in tasks) is free
     health.back.set()
     await asyncio.gather(*tasks)
+
+
+APPLIED = "machine:\n    install:\n        image: installer:v1\n"
+UPGRADED, EDIT = APPLIED.replace("v1", "v2"), "    env: {A: b}\n"
+
+
+@pytest.mark.parametrize(
+    ("running", "wanted", "is_gated"),
+    [
+        (APPLIED, UPGRADED, False),
+        (APPLIED, UPGRADED + EDIT, True),
+        (APPLIED + EDIT, UPGRADED, True),
+        (TalosError("it", Code.UNAVAILABLE, "no answer"), UPGRADED, True),
+    ],
+)
+async def test_only_the_name_of_another_installer_passes_without_a_turn(
+    health: Health, monkeypatch: pytest.MonkeyPatch, running: object, wanted: str, is_gated: bool
+) -> None:
+    client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running]))
+    monkeypatch.setattr("talosapi.fleet.Fleet.client", AsyncMock(return_value=client))
+    name, credentials = "lab-controlplane-01", pulumi.Output.from_input(Credentials(b"", b"", b""))
+    record = Record({name: Applied(name, "127.0.10.11", APPLIED)})
+    common = Rollout(stack(rollout={"applyMode": "no_reboot"}), {}, credentials, record=record)
+    gates: Any = common.configuration_gates(cast(Any, None))
+    await gates.before_update[-1](SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": wanted}))
+    assert health.stood_by == ([name] if is_gated else [])
