@@ -225,7 +225,8 @@ def _ended(
     return subprocess.run(
         [str(engine), *arguments, "--non-interactive"],
         cwd=folder,
-        env=os.environ | {"PULUMI_SKIP_UPDATE_CHECK": "true", "NO_COLOR": "1"},
+        # It lives for a moment, and would spend a sixth of that on collecting garbage.
+        env={"GOGC": "400", **os.environ, "PULUMI_SKIP_UPDATE_CHECK": "true", "NO_COLOR": "1"},
         input=given,
         capture_output=True,
         text=True,
