@@ -22,6 +22,8 @@ NEXT = "v1.13.10"
 """The patch release after the one that a generated cluster begins with."""
 AT_ONCE = 5
 """Workers that change at the same time."""
+_PACE = 10.0
+"""Seconds between samples of processes: only wall time counts here, and a sample takes a core from the work."""
 
 
 @dataclass(frozen=True)
@@ -48,7 +50,7 @@ class Look:
 
 def upgrade(nodes: int) -> Upgrade:
     """Bring a cluster up, then to the next Talos."""
-    with staged(nodes) as stage:
+    with staged(nodes, _PACE) as stage:
         stage.up()
         stage.topology["versions"]["talos"] = NEXT
         stage.topology["rollout"] = {"workersAtOnce": AT_ONCE}
@@ -61,14 +63,14 @@ def upgrade(nodes: int) -> Upgrade:
 
 def look(nodes: int, rounds: int) -> Look:
     """Bring a cluster up and ask all of it how it is; the median counts."""
-    with staged(nodes) as stage:
+    with staged(nodes, _PACE) as stage:
         stage.up()
         return Look(nodes, wall([_status(stage) for _ in range(rounds)]))
 
 
 def _status(stage: Stage) -> Cost:
     command = [sys.executable, "-m", "cli", "status", "--project", str(stage.project), "--stack", STACK]
-    return processes.run(entering(stage.run, command), stage.environment() | {"PYTHONPATH": str(ROOT)}, stage.world())
+    return processes.run(entering(stage.run, command), stage.environment() | {"PYTHONPATH": str(ROOT)}, pace=_PACE)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

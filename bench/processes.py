@@ -48,13 +48,13 @@ class CommandError(Exception):
     """A measured command failed; the text ends with what it printed."""
 
 
-def run(command: Sequence[str], environment: Mapping[str, str], beside: Sequence[int] = ()) -> Cost:
+def run(command: Sequence[str], environment: Mapping[str, str], beside: Sequence[int] = (), pace: float = PACE) -> Cost:
     """Run ``command`` and measure it with its descendants; ``beside`` are roots of other processes that take part."""
     began = time.monotonic()
     process = subprocess.Popen(
         command, env=dict(environment), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL
     )
-    with _Sampler([process.pid, *beside]) as sampler:
+    with _Sampler([process.pid, *beside], pace) as sampler:
         output = process.communicate()[0].decode(errors="replace")
         wall = time.monotonic() - began
     if process.returncode:
@@ -74,8 +74,8 @@ def measured(work: Callable[[], object], pid: int) -> Cost:
 class _Sampler:
     """Looks at some processes and their descendants until it is left."""
 
-    def __init__(self, roots: Sequence[int]) -> None:
-        self._roots = roots
+    def __init__(self, roots: Sequence[int], pace: float = PACE) -> None:
+        self._roots, self._pace = roots, pace
         self._over = threading.Event()
         self._kinds: dict[int, str] = {}
         self._cpu: dict[int, tuple[float, float]] = {}
@@ -103,7 +103,7 @@ class _Sampler:
         return found
 
     def _watch(self) -> None:
-        while not self._over.wait(PACE):
+        while not self._over.wait(self._pace):
             self._look()
 
     def _look(self) -> None:

@@ -24,9 +24,10 @@ _QUIET = ("--non-interactive", "--suppress-outputs", "--suppress-progress", "--c
 class Stage:
     """One lab with the machines of one topology. Every command is measured inside it, the world beside it."""
 
-    def __init__(self, folder: Path, topology: dict[str, Any]) -> None:
-        """Write the project of the topology; nothing runs yet."""
+    def __init__(self, folder: Path, topology: dict[str, Any], pace: float = processes.PACE) -> None:
+        """Write the project of the topology; nothing runs yet. Processes are sampled every ``pace`` seconds."""
         self.folder = folder
+        self.pace = pace
         self.topology = topology
         self.project = folder / "project"
         topologies.write(self.project, topology)
@@ -58,7 +59,7 @@ class Stage:
         """Run the engine on a project: the cluster's, unless another one is given."""
         stack = BARE if project else topologies.STACK
         command = [self._engine, "--cwd", str(project or self.run.project), *arguments, "--stack", stack]
-        return processes.run(entering(self.run, command), self.environment() | variables, self.world())
+        return processes.run(entering(self.run, command), self.environment() | variables, self.world(), self.pace)
 
     def environment(self) -> dict[str, str]:
         """Return the environment inside; compiled modules are kept, as they are wherever nobody forbids it."""
@@ -78,10 +79,10 @@ class Stage:
 
 
 @contextmanager
-def staged(nodes: int) -> Iterator[Stage]:
+def staged(nodes: int, pace: float = processes.PACE) -> Iterator[Stage]:
     """Provide a stage with that many machines, and take it down in every case."""
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        stage = Stage(Path(folder), topologies.cluster(nodes))
+        stage = Stage(Path(folder), topologies.cluster(nodes), pace)
         stage.start()
         try:
             yield stage

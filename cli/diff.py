@@ -15,8 +15,8 @@ from cli.errors import CliError
 from cli.final import Prepared, prepare
 from cli.folders import Folder, RenderedNode
 from cli.folders import read as read_folders
-from cli.living import taken, talosconfig_option
-from cli.options import Parsers, command, node_option, one, output_option, project, stack_option
+from cli.living import taken
+from cli.options import Parsers, command, node_option, one, output_option, project, stack_option, talosconfig_option
 from cli.render import origins_table
 from cli.running import Answer
 from cli.stackfile import StackFile, read

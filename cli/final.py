@@ -59,7 +59,7 @@ class Prepared:
     def with_secrets(self, state: "State") -> "Prepared":
         """The same with the real secrets; raises CliError where one is missing or does not fit."""
         if faults := tuple(_unfit(self.plan, state)):
-            raise _faulty(self.file, faults)
+            raise faulty(self.file, faults)
         known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
         return replace(self, bundle=state.bundle, values=state.config, known=known)
 
@@ -130,12 +130,13 @@ def prepare(stack: StackFile, state: "State | None" = None) -> Prepared:
     try:
         plan = make_plan(stack.cluster, patches=stack.patches)
     except PlanError as error:
-        raise _faulty(stack, error.lines) from None
+        raise faulty(stack, error.lines) from None
     prepared = Prepared(stack, plan, placeholder_bundle())
     return prepared.with_secrets(state) if state else prepared
 
 
-def _faulty(stack: StackFile, faults: Sequence[str]) -> CliError:
+def faulty(stack: StackFile, faults: Sequence[str]) -> CliError:
+    """Return the error that has every fault of a stack, a line each."""
     noun = "fault" if len(faults) == 1 else "faults"
     return CliError("\n".join([f"{stack.path.name}: {len(faults)} {noun}", *faults]))
 

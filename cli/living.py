@@ -4,7 +4,6 @@ import argparse
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any, TypeVar
 
 from cli import running, state
@@ -44,20 +43,12 @@ class Living:
         return Patience(timeout=self.topology.rollout.timeout, report=tell)
 
 
-def talosconfig_option(parser: argparse.ArgumentParser) -> None:
-    """Add --talosconfig."""
-    parser.add_argument("--talosconfig", type=Path, metavar="FILE", help="credentials, in place of the state's")
-
-
 def living(options: argparse.Namespace) -> Living:
     """Read the stack file, and credentials from --talosconfig or the stack's state; raises CliError."""
     stack = one(options)
-    return Living.of(stack, topology_of(stack), identity_of(stack, options))
-
-
-def identity_of(stack: StackFile, options: argparse.Namespace) -> State | Credentials:
-    """Read --talosconfig, or else the stack's state; raises CliError."""
-    return running.talosconfig(options.talosconfig) if options.talosconfig else state.read(stack)
+    topology = topology_of(stack)
+    identity = running.talosconfig(options.talosconfig) if options.talosconfig else state.read(stack)
+    return Living.of(stack, topology, identity)
 
 
 def taken(nodes: Sequence[Node], known: State) -> Credentials:

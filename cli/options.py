@@ -77,6 +77,11 @@ def node_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--node", metavar="NAME", action="append", default=[], help="only this node; repeatable")
 
 
+def talosconfig_option(parser: argparse.ArgumentParser) -> None:
+    """Add --talosconfig."""
+    parser.add_argument("--talosconfig", type=Path, metavar="FILE", help="credentials, in place of the state's")
+
+
 def output_option(parser: argparse.ArgumentParser, *more: str) -> None:
     """Add --output, with what there is beside text and JSON."""
     parser.add_argument("--output", choices=("text", "json", *more), default="text", help="default: text")

@@ -6,7 +6,7 @@ from pathlib import Path
 from cli.errors import CliError
 from engine import PROJECT
 from findings import Place
-from machineconfig.documents import Entry, parse
+from machinery.entries import Entry, roots
 from machinery.errors import ConfigError
 from machinery.yaml import MappingNode
 from stackfile.values import keys_of
@@ -31,8 +31,7 @@ def check(folder: Path) -> None:
 
 
 def _keys(path: Path) -> Mapping[str, Entry]:
-    documents = parse(path.read_text(encoding="utf-8-sig"))
-    root = documents[0].root if documents else None
+    root = next(iter(roots(path.read_text(encoding="utf-8-sig"))), None)
     if root is None or not isinstance(root.node, MappingNode):
         raise CliError(f"{FILE}: holds no project: it must be a map with the keys name and runtime")
     return {name: entry for name, (entry, _) in keys_of(root, root.node).items()}

@@ -4,9 +4,9 @@ import os
 import subprocess
 from collections.abc import Mapping
 
+from cli.backend import engine
 from cli.errors import CliError
 from cli.stackfile import StackFile
-from cli.state import engine
 from engine import door
 from engine.command import ASKING_MACHINES
 from engine.scripts import with_language_host

@@ -6,8 +6,8 @@ from typing import Any
 
 from cli.confirm import confirm, yes_option
 from cli.errors import CliError
-from cli.living import answered, living, talosconfig_option
-from cli.options import Parsers, command, stack_option
+from cli.living import answered, living
+from cli.options import Parsers, command, stack_option, talosconfig_option
 from cli.terminal import say, tell
 from provider.ending import end
 from provider.machine import Machine

@@ -2,7 +2,7 @@
 
 import argparse
 
-from cli import pulumi, state
+from cli import backend, pulumi, state
 from cli.confirm import yes_option
 from cli.living import topology_of
 from cli.options import Parsers, command, one, stack_option
@@ -41,7 +41,7 @@ def rotate(options: argparse.Namespace, kind: str) -> int:
         tell(f"{stack.path.name} has a rotation that not all machines have yet: it goes on")
     else:
         place = f"secrets.rotations.{kind}"
-        state.set_value(stack, place, done + 1)
+        backend.set_value(stack, place, done + 1)
         tell(f"{place} is {done + 1} in {stack.path.name} now: keep that under version control")
     pulumi.run(stack, "up", *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
     return 0

@@ -13,8 +13,7 @@ import findings
 import stackfile
 from cli.errors import CliError
 from engine import PROJECT
-from findings import Finding
-from machineconfig.model import mark
+from findings import Finding, mark
 from stackfile import KEYS, PARTS
 
 REHEARSED = "TALOS_STACKS_COPIES"

@@ -3,8 +3,8 @@
 import argparse
 
 from cli.confirm import confirm, yes_option
-from cli.living import answered, living, talosconfig_option
-from cli.options import Parsers, command, stack_option
+from cli.living import answered, living
+from cli.options import Parsers, command, stack_option, talosconfig_option
 from cli.reset import are_wiped, node_of, task
 from cli.terminal import say, tell
 from provider.wiping import Wipe, wipe

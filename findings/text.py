@@ -90,3 +90,8 @@ def _text(text: str) -> str:
         return short
     quoted = json.dumps(short, ensure_ascii=False)
     return "".join(char if char.isprintable() else f"\\u{ord(char):04x}" for char in quoted)
+
+
+def mark(key: str) -> str:
+    """What stands for a secret where its value is not known."""
+    return f"<secret {key}>"

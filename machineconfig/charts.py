@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from findings import Finding, Place
+from findings import Finding, Place, mark
 from machineconfig.levels import MANIFESTS
-from machineconfig.model import in_patches, mark
+from machineconfig.model import in_patches
 from machineconfig.placeholder import placeholder
 from topology import Topology
 from topology.manifests import ASKED

@@ -42,11 +42,6 @@ def in_patches(source: str) -> str:
     return f"patches/{source}"
 
 
-def mark(key: str) -> str:
-    """What stands for a secret where its value is not known."""
-    return f"<secret {key}>"
-
-
 def withheld(finding: Finding, message: str, patches: Iterable[Patch]) -> Finding:
     """The same place of one of the patches, with real secrets, in words that hold none of them."""
     names = {name for patch in patches if patch.file == finding.place.file for name in patch.secrets}

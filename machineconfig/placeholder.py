@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
-from findings import Finding
-from machineconfig.model import Patch, mark
+from findings import Finding, mark
+from machineconfig.model import Patch
 from machinery import Bundle, generate_secrets
 from machinery.secrets import PAIRS, TEXTS, encoded
 from machinery.structure import DOCUMENTS, V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type

@@ -68,7 +68,12 @@ def make_plan(raw_cluster: object, *, patches: Path) -> Plan:
         topology = load(raw_cluster)
     except TopologyError as error:
         raise PlanError(error.findings) from None
-    plan, findings = unchecked_plan(topology, patches)
+    return checked_plan(*unchecked_plan(topology, patches), patches)
+
+
+def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Plan:
+    """Check what `unchecked_plan` has returned; raises PlanError with every fault."""
+    topology = plan.topology
     checked = check_all(topology, plan.patches, complete=not findings)
     plan = replace(plan, warned=(*checked.warnings, *unread_data(topology, patches)))
     if found := (*findings, *checked.found):

@@ -10,7 +10,7 @@ from talosapi.client import Client
 from talosapi.conditions import in_maintenance
 from talosapi.errors import Code, TalosError
 from talosapi.fleet import Fleet, Machine
-from talosapi.results import MachineStatus
+from talosapi.results import MachineStatus, Stage
 
 _ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
 
@@ -45,8 +45,11 @@ async def of(fleet: Fleet, machine: Machine) -> Report:
         return Report(error.message)
     found = Report(version=version, certificate_until=_end(client.certificate))
     with contextlib.suppress(TalosError):
-        found = replace(found, status=await client.machine_status())
-        found = replace(found, schematic=await client.schematic(), time=await client.time_synchronised())
+        status = await client.machine_status()
+        found = replace(found, status=status)
+        # The time is among what a running machine needs to be ready.
+        time = (status.stage is Stage.RUNNING and status.ready) or await client.time_synchronised()
+        found = replace(found, schematic=await client.schematic(), time=time)
     return await _configured(found, client)
 
 

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator
 
-from cli import state
+from cli.backend import ask, config
 from cli.doctor.looking import Seen, Subject
 from cli.errors import CliError
 from cli.stackfile import StackFile
@@ -18,7 +18,7 @@ def backend(subject: Subject) -> Iterator[Seen]:
     if installed(PULUMI) is None:
         yield Seen("backend", "notice", "nobody can be asked before there is an engine")
         return
-    ended = state.ask(subject.folder, "whoami", "--json")
+    ended = ask(subject.folder, "whoami", "--json")
     if ended.returncode:
         said = ended.stderr.strip().splitlines() or ["it did not say why"]
         cure = f"`{called()} login s3://BUCKET`, with the credentials of the bucket in the environment"
@@ -37,7 +37,7 @@ def backend(subject: Subject) -> Iterator[Seen]:
 
 
 def _stack(subject: Subject, name: str) -> Seen:
-    ended = state.ask(subject.folder, "stack", "ls", "--json", "--project", PROJECT)
+    ended = ask(subject.folder, "stack", "ls", "--json", "--project", PROJECT)
     if ended.returncode:
         says = "the state of some stack cannot be read"
         return Seen("stack", "bad", says, f"make recover STACK={name}, which finds its copies")
@@ -59,7 +59,7 @@ def _secrets(subject: Subject, stack: StackFile, *, can_be_read: bool) -> Iterat
     if not can_be_read:
         return
     try:
-        count = len(state.config(stack))
+        count = len(config(stack))
     except CliError as error:
         yield Seen("secrets", "bad", str(error))
     else:

@@ -4,7 +4,7 @@ import argparse
 import os
 from pathlib import Path
 
-from cli import state
+from cli import backend
 from cli.errors import CliError
 from cli.living import answered, topology_of
 from cli.options import Parsers, command, one, stack_option
@@ -48,7 +48,7 @@ def run(options: argparse.Namespace) -> int:
     stack = one(options)
     backup = topology_of(stack).backup
     place = place_of(backup, Path()) if backup else Place("", Path())
-    identity = identity_in(options.identity) if options.identity else state.config(stack).get(IDENTITY, "")
+    identity = identity_in(options.identity) if options.identity else backend.config(stack).get(IDENTITY, "")
     return answered(lambda: _decrypt(place, options.snapshot, identity, options.file))
 
 

@@ -3,8 +3,8 @@
 import argparse
 
 from cli.errors import CliError
-from cli.living import Living, answered, living, talosconfig_option
-from cli.options import Parsers, command, stack_option
+from cli.living import Living, answered, living
+from cli.options import Parsers, command, stack_option, talosconfig_option
 from cli.terminal import say, tell
 from talosapi import upkeep
 from talosapi.upkeep import Upkeep

@@ -2,7 +2,7 @@
 
 import argparse
 
-from cli import state
+from cli import backend
 from cli.living import topology_of
 from cli.options import Parsers, command, one, stack_option
 from cli.terminal import say, tell
@@ -32,15 +32,15 @@ def run(options: argparse.Namespace) -> int:
     stack = one(options)
     backup = topology_of(stack).backup
     named = list(backup.recipients if backup else ())
-    known = state.config(stack).get(IDENTITY, "")
+    known = backend.config(stack).get(IDENTITY, "")
     if options.rotate or not known:
         known = f"{keys.new_identity()}\n{known}".strip()
-        state.set_secret(stack, IDENTITY, known)  # first: no snapshot may be for a key that nobody has
+        backend.set_secret(stack, IDENTITY, known)  # first: no snapshot may be for a key that nobody has
         tell(f"{IDENTITY} is a secret of the stack {stack.name} now; keep {stack.path.name} under version control")
     recipient, *older = (keys.recipient_of(str(each)) for each in keys.identities(known))
     for index, each in enumerate(named):
         if options.rotate and each in older:
-            state.set_value(stack, f"backup.recipients[{index}]", recipient)
+            backend.set_value(stack, f"backup.recipients[{index}]", recipient)
             named[index] = recipient
             tell(f"backup.recipients[{index}] is the new key now; older snapshots can still be read")
     say(recipient)

@@ -9,8 +9,8 @@ from cli import audit
 from cli.confirm import confirm, yes_option
 from cli.errors import CliError
 from cli.etcd.decrypt import identity_in, identity_option
-from cli.living import Living, answered, living, talosconfig_option
-from cli.options import Parsers, command, stack_option
+from cli.living import Living, answered, living
+from cli.options import Parsers, command, stack_option, talosconfig_option
 from cli.terminal import say, tell
 from snapshots import restoring
 from snapshots.database import Database

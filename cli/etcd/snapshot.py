@@ -4,8 +4,8 @@ import argparse
 from pathlib import Path
 
 from cli.errors import CliError
-from cli.living import Living, answered, living, talosconfig_option
-from cli.options import Parsers, command, output_option, stack_option
+from cli.living import Living, answered, living
+from cli.options import Parsers, command, output_option, stack_option, talosconfig_option
 from cli.terminal import say, say_json
 from snapshots.places import Place
 from snapshots.settings import not_recipients, place_of

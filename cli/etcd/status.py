@@ -4,8 +4,8 @@ import argparse
 from collections.abc import Iterator
 from typing import Any
 
-from cli.living import Living, answered, living, talosconfig_option
-from cli.options import Parsers, command, output_option, stack_option
+from cli.living import Living, answered, living
+from cli.options import Parsers, command, output_option, stack_option, talosconfig_option
 from cli.table import table
 from cli.terminal import paint, say, say_json
 from talosapi import upkeep

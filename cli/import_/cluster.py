@@ -8,8 +8,8 @@ from adoption import Machine
 from cli import running
 from cli.errors import CliError
 from cli.import_.taking import EXIT_CODES, address, options_of, take_over
-from cli.living import answered, talosconfig_option
-from cli.options import Parsers, command
+from cli.living import answered
+from cli.options import Parsers, command, talosconfig_option
 from kubeapi import Client as KubernetesClient
 from kubeapi import KubernetesError, nodes
 from machinery import parse_configuration

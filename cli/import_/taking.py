@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from adoption import DISKS, Adopted, Machine, Said, adopt, meant
-from cli import state
+from cli import backend
 from cli.compare import against
 from cli.difference import NodeDifference
 from cli.errors import CliError
@@ -56,7 +56,9 @@ def take_over(options: argparse.Namespace, machines: Sequence[Machine]) -> int:
     found = adopt(machines, options.name, project(options) / "patches")
     left = [each for each in _differences(options.name, found, machines) if each.differs]
     if options.out is not None:
-        if state.ask(options.out, "whoami").returncode:  # a stack file without its secrets would begin another cluster
+        if backend.ask(
+            options.out, "whoami"
+        ).returncode:  # a stack file without its secrets would begin another cluster
             raise CliError(f"nothing was written: log in to the backend of the state first, with `{called()} login`")
         write(options.name, found.files, options.out, force=options.force)
         _keep(read(options.name, options.out), found)
@@ -105,9 +107,9 @@ def _differences(stack: str, found: Adopted, machines: Sequence[Machine]) -> Ite
 
 def _keep(stack: StackFile, found: Adopted) -> None:
     """Make secrets of the stack: what machines share, and what patches ask for."""
-    state.create(stack)
+    backend.create(stack)
     for name, value in {STORED: write_secrets_yaml(found.bundle), **found.secrets}.items():
-        state.set_secret(stack, name, value)
+        backend.set_secret(stack, name, value)
     tell(f"{1 + len(found.secrets)} secrets are encrypted in {stack.path.name}: keep it under version control")
 
 

@@ -6,7 +6,7 @@ import sys
 import tarfile
 from pathlib import Path, PurePosixPath
 
-from cli import state
+from cli import backend
 from cli.errors import CliError
 from cli.options import Parsers, command, one, stack_option
 from cli.stackfile import StackFile
@@ -100,9 +100,9 @@ def _token(source: str) -> str:
 
 def _keep(stack: StackFile, bundle: Bundle) -> None:
     """Make the secret of the stack; one that is there stays, because machines may have what was made up for it."""
-    stored = state.config(stack).get(STORED)
+    stored = backend.config(stack).get(STORED)
     if stored is None:
-        state.set_secret(stack, STORED, write_secrets_yaml(bundle))
+        backend.set_secret(stack, STORED, write_secrets_yaml(bundle))
         tell(f"{STORED} is a secret of the stack {stack.name} now; keep {stack.path.name} under version control")
     elif not _has(stored, bundle):
         raise CliError(

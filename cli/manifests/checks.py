@@ -5,8 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from cli.manifests.objects import Document, differences
-from findings import Finding, Path, Place
-from machineconfig.model import mark
+from findings import Finding, Path, Place, mark
 from machineconfig.placeholder import holds_encoded
 from topology.manifests import Chart
 

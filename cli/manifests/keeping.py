@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from cli.manifests.objects import Document
-from machineconfig.model import mark
+from findings import mark
 from machineconfig.placeholder import holds_placeholder, put_in
 from machinery.yaml import MappingNode, compose
 from topology.manifests import KUBERNETES, Chart

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from cli.backend import engine
 from cli.errors import CliError
 from cli.stackfile import StackFile
-from cli.state import engine
 from engine.scripts import with_language_host
 
 _UNCHANGED = frozenset({"same", "read", "refresh"})

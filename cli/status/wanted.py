@@ -6,11 +6,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cli.errors import CliError
-from cli.final import Prepared, prepare
+from cli.final import Prepared, faulty
 from cli.living import Living
 from cli.state import State
-from machineconfig import Plan
+from findings import Finding
+from machineconfig import Plan, PlanError
 from machineconfig.differences import alike
+from machineconfig.placeholder import placeholder_bundle
+from machineconfig.plan import checked_plan
 from machineconfig.schematic import Schematic
 from machinery import ConfigError
 from machinery.identity import end_of
@@ -36,11 +39,11 @@ class Wanted:
     faults: str = ""
 
     @classmethod
-    def of(cls, found: Living, unchecked: Plan | None) -> "Wanted":
-        """Make the configurations; ``unchecked`` is what the files render to, if they do."""
+    def of(cls, found: Living, unchecked: Plan, faults: tuple[Finding, ...]) -> "Wanted":
+        """Make the configurations; ``unchecked`` is what the files render to, but for their ``faults``."""
         topology = _with_leaving(found.topology, found.known.configurations if found.known else ())
         try:
-            return cls(topology, found.known, _finals(found, unchecked))
+            return cls(topology, found.known, _finals(found, unchecked, faults))
         except CliError as error:
             return cls(topology, found.known, {}, str(error).splitlines()[0])
 
@@ -105,18 +108,22 @@ class Wanted:
         return left == right
 
 
-def _finals(found: Living, unchecked: Plan | None) -> dict[str, str]:
+def _finals(found: Living, unchecked: Plan, faults: tuple[Finding, ...]) -> dict[str, str]:
     """Return the configuration of each node; raises CliError with the faults of the files.
 
     The checks take longer than all the rest. They are left out where each is exactly what was checked and applied.
     """
     stack, known = found.stack, found.known
-    if known and unchecked:
+    if known and not faults:
         with suppress(CliError, ConfigError):
             finals = Prepared(stack, unchecked, known.bundle).with_secrets(known).finals()
             if finals == known.configurations:
                 return finals
-    return prepare(stack, known).finals()
+    try:
+        prepared = Prepared(stack, checked_plan(unchecked, faults, stack.patches), placeholder_bundle())
+    except PlanError as error:
+        raise faulty(stack, error.lines) from None
+    return (prepared.with_secrets(known) if known else prepared).finals()
 
 
 def _with_leaving(topology: Topology, recorded: Container[str]) -> Topology:

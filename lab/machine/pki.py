@@ -71,6 +71,7 @@ def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_ecdh_curve(CURVE)
+    context.num_tickets = 0  # no client resumes a session, and a ticket costs as much as checking a certificate
     if clients:
         context.load_verify_locations(cadata=clients.decode())
         context.verify_mode = ssl.CERT_REQUIRED if required else ssl.CERT_OPTIONAL

@@ -143,8 +143,8 @@ async def healthy(lab: Lab, name: str) -> bool:
 
 async def test_a_key_is_made_once_and_kept_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     kept: dict[str, str] = {}
-    monkeypatch.setattr("cli.state.config", lambda _: kept)
-    monkeypatch.setattr("cli.state.set_secret", lambda _, key, value: kept.update({key: value}))
+    monkeypatch.setattr("cli.backend.config", lambda _: kept)
+    monkeypatch.setattr("cli.backend.set_secret", lambda _, key, value: kept.update({key: value}))
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(kept) == ["snapshotIdentity"]
     assert out.strip() == keys.recipient_of(kept["snapshotIdentity"])

@@ -6,7 +6,7 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from cli import stackfile, state
+from cli import backend, stackfile
 from cli.main import main
 from snapshots import keys
 from snapshots.settings import IDENTITY
@@ -25,8 +25,8 @@ def test_a_new_key_takes_the_place_of_the_old_one_which_still_reads(
     with Path(shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path)).open("a") as file:
         file.write(f"    backup: {{ recipients: [{safe}, {keys.recipient_of(old)}], to: backups }}\n")
     stack = stackfile.read("lab", tmp_path)
-    state.create(stack)
-    state.set_secret(stack, IDENTITY, old)
+    backend.create(stack)
+    backend.set_secret(stack, IDENTITY, old)
 
     assert main(["etcd", "key", "--rotate", "--stack", "lab", "--project", str(tmp_path)]) == 0
 
@@ -35,6 +35,6 @@ def test_a_new_key_takes_the_place_of_the_old_one_which_still_reads(
     assert new != keys.recipient_of(old)
     assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [safe, new]
     assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
-    identities = keys.identities(state.config(stack)[IDENTITY])
+    identities = keys.identities(backend.config(stack)[IDENTITY])
     for recipient in keys.recipients([new, keys.recipient_of(old)]):
         assert pyrage.decrypt(pyrage.encrypt(b"snapshot", [recipient]), identities) == b"snapshot"

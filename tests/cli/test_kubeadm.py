@@ -24,8 +24,8 @@ def kept(checkout: Path, files: Mapping[str, str], monkeypatch: pytest.MonkeyPat
     """The secrets of the stack, beside a checkout with `pki` and `token`."""
     write({**{f"pki/{name}": text for name, text in files.items()}, "token": f"{TOKEN}\n"}, checkout)
     found: Kept = {}
-    monkeypatch.setattr("cli.state.config", lambda _: found)
-    monkeypatch.setattr("cli.state.set_secret", lambda _, key, value: found.update({key: value}))
+    monkeypatch.setattr("cli.backend.config", lambda _: found)
+    monkeypatch.setattr("cli.backend.set_secret", lambda _, key, value: found.update({key: value}))
     return found
 
 

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from cryptography import x509
 from cli import state
 from cli.errors import CliError
 from cli.stackfile import read
+from engine.tools import PULUMI, cache
 from machinery import Bundle, KeyPair, client_certificate, generate_secrets
 
 SIGNATURE = "4dabf18193072939515e22adb298388d"
@@ -104,6 +106,17 @@ def test_secrets_and_credentials_come_from_the_state(engine: Path, checkout: Pat
         "config --show-secrets --json --stack lab --non-interactive",
         "stack export --show-secrets --stack lab --non-interactive",
     ]
+
+
+def test_an_engine_that_is_too_old_for_the_state_gives_way(
+    engine: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    bundle = generate_secrets("v1.6")
+    (engine / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    shutil.copytree(engine, cache() / f"pulumi-{PULUMI.version}")
+    (engine / "pulumi").write_text('#!/bin/sh\n[ "$1" = version ] && echo v3.100.0\n')
+    assert state.read(read("lab", checkout)).bundle == bundle
 
 
 def test_the_engine_is_not_asked_for_secrets_that_the_stack_file_does_not_have(engine: Path, checkout: Path) -> None:

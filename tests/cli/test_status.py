@@ -41,6 +41,8 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     found.known(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
     known = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
+    monkeypatch.setattr("cli.backend.revealed", lambda _: ())
+    monkeypatch.setattr("cli.state.of", lambda *_: known)
     monkeypatch.setattr("cli.state.read", lambda _: known)
     monkeypatch.setattr("cli.final.Prepared.final", lambda _, node: applied[node.name])
     shutil.rmtree(found.folder / "patches")
