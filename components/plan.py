@@ -14,7 +14,7 @@ from components.ways import found_by_nobody
 from findings import Finding
 from machineconfig import PlanError, make_plan, plan
 from machineconfig.checks import check_all
-from machineconfig.evidence import preflight_faults
+from machineconfig.evidence import differences, preflight_faults
 from machineconfig.model import Patch, withheld
 from machineconfig.placeholder import filled
 from machineconfig.secrets_source import STORED, TOKEN, SecretsSource, secrets_source
@@ -76,6 +76,8 @@ def prepare(config: pulumi.Config, beside: Sequence[str] = ()) -> Plan:
     of_others = (*strays(made.topology, PROJECT), *locked_out(made.topology))
     for warning in (*made.warnings, *(imported.warnings if imported else ()), *of_others):
         pulumi.log.warn(str(warning))
+    if otherwise := differences(made.topology, PROJECT):
+        pulumi.log.info(otherwise)
     return Plan(made.topology, made.schematics, made.patches, config, imported)
 
 

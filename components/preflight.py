@@ -45,11 +45,7 @@ async def passed(
 
 
 async def _report(topology: Topology, client: Client, token: str) -> Report:
-    waivers = topology.kubeadm.waivers if topology.kubeadm else ()
-    accepted = {f"{each.check}@{each.object}" if each.object else each.check: each.reason for each in waivers}
-    is_shut = topology.firewall is not None or topology.platform.has_security_groups
-    newest = max(map(topology.talos_of, topology.controlplanes))
-    plan = Plan(newest, datetime.now(UTC), token, is_shut and topology.network.cni_ports is None)
+    plan, accepted = Plan.of(topology, datetime.now(UTC), token), topology.kubeadm.waived if topology.kubeadm else {}
     try:
         return preflight([*await _living(client), *evidence(topology, PROJECT)], plan, accepted, _WAIVERS)
     except FindingsError as error:

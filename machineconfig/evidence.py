@@ -1,6 +1,10 @@
-"""What a stack file hands to the preflight of the kubeadm cluster that it takes over."""
+"""What a stack file hands to the preflight of the kubeadm cluster that it takes over, and what a preview makes of it.
+
+The preflight is imported where it is needed: every other stack's preview would wait for it.
+"""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 
 from findings import Finding, FindingsError, near
@@ -8,6 +12,7 @@ from kubeadm.objects import Object, read_texts
 from topology import Topology
 
 _HOW = "`talos-stacks kubeadm preflight --help` says how it is made"
+_SAVE = "save what `kubectl -n kube-system get configmap kubeadm-config -o yaml` prints"
 
 
 def evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
@@ -16,26 +21,14 @@ def evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
     Raises FindingsError for a folder that is not there or has no evidence, and for files that are no YAML.
     """
     given = topology.kubeadm.evidence if topology.kubeadm else None
-    if given is None:
-        return ()
-    place = ("kubeadm", "evidence")
-    try:
-        files = [path for path in sorted((folder / given).iterdir()) if path.is_file()]
-        texts = {f"{given}/{path.name}": path.read_text(encoding="utf-8-sig") for path in files}
-    except OSError as error:
-        raise FindingsError([Finding.at(place, given, f"cannot be read: {error.strerror}", _HOW)]) from None
-    except UnicodeDecodeError:
-        raise FindingsError([Finding.at(place, given, "has a file that is not UTF-8 text", _HOW)]) from None
-    if not texts:
-        raise FindingsError([Finding.at(place, given, "has no files", _HOW)])
-    return read_texts(texts)
+    return _read(folder, given, "evidence", _HOW) if given else ()
 
 
 def preflight_faults(topology: Topology, folder: Path) -> Iterator[Finding]:
-    """Yield what is wrong with the evidence and the waivers of a stack file in ``folder``, without any cluster."""
+    """Yield what stops the move by the files that a stack file in ``folder`` names, without any cluster."""
     if topology.kubeadm is None:
         return
-    from kubeadm.preflight import CHECKS  # only such a stack needs it, and every preview would wait for it
+    from kubeadm.preflight import CHECKS, Plan, foreseen
 
     for index, waiver in enumerate(topology.kubeadm.waivers):
         if waiver.check not in CHECKS:
@@ -46,3 +39,46 @@ def preflight_faults(topology: Topology, folder: Path) -> Iterator[Finding]:
         evidence(topology, folder)
     except FindingsError as error:
         yield from error.findings
+    try:
+        if given := topology.kubeadm.configuration:
+            yield from foreseen(
+                _configuration(folder, given), Plan.of(topology, datetime.now(UTC)), topology.kubeadm.waived
+            )
+    except FindingsError as error:
+        yield from error.findings
+
+
+def differences(topology: Topology, folder: Path) -> str:
+    """Say what Talos's control planes will do otherwise than kubeadm's; only of a stack without `preflight_faults`."""
+    if topology.kubeadm is None:
+        return ""
+    if topology.kubeadm.configuration is None:
+        return f"only `up` sees how kubeadm set the cluster up; for the preview, {_SAVE} as `kubeadm.configuration`"
+    from kubeadm.preflight import Cluster, Plan, settings
+
+    cluster = Cluster(_configuration(folder, topology.kubeadm.configuration), Plan.of(topology, datetime.now(UTC)))
+    lines = (f"  {line}" for line in settings.transcript(cluster).changed)
+    return "\n".join(["with the patches of `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
+
+
+def _configuration(folder: Path, given: str) -> list[Object]:
+    found = [each for each in _read(folder, given, "configuration", _SAVE) if each.kind == "ClusterConfiguration"]
+    if len(found) != 1:
+        message = f"needs one ClusterConfiguration, and has {len(found)}"
+        raise FindingsError([Finding.at(("kubeadm", "configuration"), given, message, _SAVE)])
+    return [Object(given, found[0].value)]
+
+
+def _read(folder: Path, given: str, key: str, cure: str) -> tuple[Object, ...]:
+    """Return what is in a file, or in the files of a folder."""
+    place, path = ("kubeadm", key), folder / given
+    try:
+        names = [f"{given}/{each.name}" for each in path.iterdir() if each.is_file()] if path.is_dir() else [given]
+        texts = {name: (folder / name).read_text(encoding="utf-8-sig") for name in sorted(names)}
+    except OSError as error:
+        raise FindingsError([Finding.at(place, given, f"cannot be read: {error.strerror}", cure)]) from None
+    except UnicodeDecodeError:
+        raise FindingsError([Finding.at(place, given, "has a file that is not UTF-8 text", cure)]) from None
+    if not texts:
+        raise FindingsError([Finding.at(place, given, "has no files", cure)])
+    return read_texts(texts)

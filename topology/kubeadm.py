@@ -47,7 +47,14 @@ class Kubeadm(Model):
     """The machines that are, or were, kubeadm's. Each stays until a node that `replaces` it has joined."""
     up_to: Name | None = None
     """The last node that joins for now, in the order of the move; all of them when left out."""
+    configuration: Text | None = Field(default=None, examples=["kubeadm-config.yaml"])
+    """A file, relative to the checkout, with its ClusterConfiguration, for the preview. `up` asks the cluster."""
     evidence: Text | None = Field(default=None, examples=["evidence"])
     """A folder, relative to the checkout, with what machines say of themselves for the preflight."""
     waivers: tuple[PreflightWaiver, ...] = ()
     """Findings of the preflight that are right here, each with its reason. All others stop the first machine."""
+
+    @property
+    def waived(self) -> dict[str, str]:
+        """The reasons of the waivers, by ``check`` or ``check@object``."""
+        return {f"{each.check}@{each.object}" if each.object else each.check: each.reason for each in self.waivers}

@@ -1,6 +1,6 @@
 """Whether a kubeadm cluster can begin to move to Talos: one function of what was handed in, and its findings."""
 
-from kubeadm.preflight.checks import CHECKS, LISTS, preflight
+from kubeadm.preflight.checks import CHECKS, LISTS, foreseen, preflight
 from kubeadm.preflight.cluster import Cluster, Plan
 from kubeadm.preflight.cures import TOKEN_FILE, cures, read_token
 from kubeadm.preflight.report import Problem, Report, Severity
@@ -15,6 +15,7 @@ __all__ = [
     "Report",
     "Severity",
     "cures",
+    "foreseen",
     "preflight",
     "read_token",
 ]

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from findings import Place
+from findings import Finding, Place
 from kubeadm.objects import Object
-from kubeadm.preflight import addons, api_server, calico, cilium, cloud, etcd, machines, token
+from kubeadm.preflight import addons, api_server, calico, cilium, cloud, etcd, machines, settings, token
 from kubeadm.preflight.cluster import Cluster, Plan
-from kubeadm.preflight.report import Problem, Report, judged
+from kubeadm.preflight.report import Problem, Report, Severity, judged
 
 
 @dataclass(frozen=True)
@@ -20,6 +20,8 @@ class Check:
 
 CHECKS: Mapping[str, Check] = {
     "nodes": Check(machines.nodes, "all machines of the cluster are known"),
+    "settings": Check(settings.carried, "Talos can do what the ClusterConfiguration says"),
+    "networks": Check(settings.networks, "the stack has the cluster's networks and DNS domain; at preview and `up`"),
     "etcd-stacked": Check(etcd.stacked, "etcd runs on the control planes, at the addresses of the API servers"),
     "etcd-version": Check(etcd.versions, "Talos's etcd is of the running minor version or the next one"),
     "etcd-v2-data": Check(etcd.v2_data, "etcd 3.5 has no data of its second API"),
@@ -71,3 +73,9 @@ def preflight(objects: Sequence[Object], plan: Plan, waivers: Mapping[str, str],
         for problem in each.run(cluster)
     ]
     return judged(found, waivers, CHECKS, kept)
+
+
+def foreseen(configuration: Sequence[Object], plan: Plan, waivers: Mapping[str, str]) -> list[Finding]:
+    """Return what stops a move by the ClusterConfiguration alone, whatever else the cluster has. Raises as above."""
+    stopping = preflight(configuration, plan, waivers, Place()).of(Severity.STOP)
+    return [each for each in stopping if each.check in ("settings", "networks", "etcd-stacked", "etcd-version")]

@@ -12,6 +12,8 @@ from kubeadm.existing import Existing
 from kubeadm.nodes import address_of, is_control_plane, of_kubeadm
 from kubeadm.objects import Object
 from kubeadm.transcript import Transcript
+from topology import Topology
+from topology.network import ClusterNetwork
 from versioning import Version
 
 EVIDENCE = "NodeEvidence"
@@ -36,6 +38,16 @@ class Plan:
     token: str = ""
     opens_cilium_alone: bool | None = None
     """Whether the nodes let in what Cilium sends, and no other CNI; None where no stack says it."""
+    network: ClusterNetwork | None = None
+    """That of the stack, where there is one."""
+
+    @classmethod
+    def of(cls, topology: Topology, now: datetime, token: str = "") -> "Plan":
+        """Return what a stack brings."""
+        network = topology.network
+        is_shut = topology.firewall is not None or topology.platform.has_security_groups
+        newest = max(map(topology.talos_of, topology.controlplanes))
+        return cls(newest, now, token, is_shut and network.cni_ports is None, network)
 
 
 @dataclass(frozen=True)
@@ -46,6 +58,8 @@ class Machine:
     address: str
     is_control_plane: bool
     place: Place
+    is_silent: bool = False
+    """Whether Kubernetes hears nothing of it any more."""
 
     def __str__(self) -> str:
         """Its name, else its address."""
@@ -87,7 +101,7 @@ class Cluster(Existing):
     def machines(self) -> tuple[Machine, ...]:
         """All of kubeadm's; without Nodes the control planes whose manifests are there."""
         nodes = tuple(
-            Machine(name_of(each), address_of(each), is_control_plane(each), place_of(each))
+            Machine(name_of(each), address_of(each), is_control_plane(each), place_of(each), _is_silent(each))
             for each in of_kubeadm(self)
         )
         return nodes or tuple(
@@ -95,9 +109,14 @@ class Cluster(Existing):
         )
 
     @property
+    def heard(self) -> tuple[Machine, ...]:
+        """Those that can give evidence; each of the others is one finding of its own."""
+        return tuple(each for each in self.machines if not each.is_silent)
+
+    @property
     def control_planes(self) -> tuple[Machine, ...]:
-        """Those with an API server and an etcd member."""
-        return tuple(each for each in self.machines if each.is_control_plane)
+        """Those of them with an API server and an etcd member."""
+        return tuple(each for each in self.heard if each.is_control_plane)
 
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
@@ -137,6 +156,11 @@ def place_of(read: Object, *path: str | int) -> Place:
     """Where an object is: its file, if it is from one, and its kind and name."""
     is_from_the_api = "uid" in (read.value.get("metadata") or {})
     return Place(file="" if is_from_the_api else read.file, path=(f"{read.kind}/{name_of(read)}", *path))
+
+
+def _is_silent(node: Object) -> bool:
+    conditions = (node.value.get("status") or {}).get("conditions") or ()
+    return any((each.get("type"), each.get("status")) == ("Ready", "Unknown") for each in conditions)
 
 
 def _is_component(read: Object) -> bool:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from findings import Finding
+from findings import Finding, Place
 from kubeadm import control_plane
 from kubeadm.api_server import etcd_servers
 from kubeadm.preflight.cluster import Cluster
@@ -56,14 +56,14 @@ def versions(cluster: Cluster) -> Iterator[Problem]:
         yield stops(INPUT, message, f"take {_SOUND_TALOS} at least")
     if not cluster.configuration.external_etcd and len(_members(cluster)) < max(1, len(cluster.control_planes)):
         yield unknown(INPUT, "which etcd runs on every control plane was not handed in", _MANIFESTS)
-    for pod in _members(cluster):
-        running = _version(pod)
+    for place, image in _images(cluster):
+        running = _version(image)
         if running is None:
             cure = "say it with a tag in the manifest, or waive this when you have seen it in `etcdctl endpoint status`"
-            yield unknown(pod.place("image"), "the image does not say which version of etcd runs", cure)
+            yield unknown(place, "the image does not say which version of etcd runs", cure)
         elif why := etcd_refusal(running, joining):
             cure = _UPGRADE if joining >= running.contract and joining.minor <= running.minor + 1 else _other(running)
-            yield stops(pod.place("image"), f"etcd {joining} of Talos {talos} {why}", cure)
+            yield stops(place, f"etcd {joining} of Talos {talos} {why}", cure)
 
 
 def _other(running: Version) -> str:
@@ -77,7 +77,7 @@ def v2_data(cluster: Cluster) -> Iterator[Problem]:
     joining = ETCD.get(cluster.plan.talos.contract)
     if joining is None or joining <= _LAST_WITH_V2:
         return
-    found = {_version(pod) for pod in _members(cluster)}
+    found = {_version(pod.image) for pod in _members(cluster)}
     if found and all(each and each.contract > _LAST_WITH_V2 for each in found):
         return
     for pod in _members(cluster):
@@ -118,6 +118,13 @@ def _members(cluster: Cluster) -> list[StaticPod]:
     return [pod for pod in cluster.pods if pod.section == "etcd"]
 
 
-def _version(pod: StaticPod) -> Version | None:
-    found = _TAG.search(pod.image)
+def _images(cluster: Cluster) -> list[tuple[Place, str]]:
+    """Return those of the members; without any, the tag that the configuration gives them."""
+    given, path = cluster.configuration, ("etcd", "local", "imageTag")
+    configured = [(given.place(*path), f":{given.value(*path)}")] if given.has(*path) else []
+    return [(pod.place("image"), pod.image) for pod in _members(cluster)] or configured
+
+
+def _version(image: str) -> Version | None:
+    found = _TAG.search(image)
     return Version(*map(int, found.groups())) if found else None

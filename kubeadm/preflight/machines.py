@@ -18,10 +18,14 @@ _HOSTNAME = "kubernetes.io/hostname"
 
 
 def nodes(cluster: Cluster) -> Iterator[Problem]:
-    """Say that there may be more machines than those that were handed in."""
+    """Say that there may be more machines than those that were handed in, and which of these may be dead."""
     if not cluster.knows("Node"):
         cure = "hand in what `kubectl get node -o yaml` prints, or --kubeconfig"
         yield unknown(INPUT, "no Nodes were handed in, so that there may be more control planes", cure)
+    for each in cluster.machines:
+        if each.is_silent:
+            cure = f"bring it back, or waive this where it is off for good (object: {each.name})"
+            yield unknown(each.place, "is silent, so nothing is known of its machine", cure, each.name)
 
 
 def clocks(cluster: Cluster) -> Iterator[Problem]:
@@ -43,7 +47,7 @@ def clocks(cluster: Cluster) -> Iterator[Problem]:
 def ports(cluster: Cluster) -> Iterator[Problem]:
     """Find ways between both kinds of machines that are shut, and those that nobody has tried."""
     untried = []
-    for machine in cluster.machines:
+    for machine in cluster.heard:
         tried = list(_towards(cluster, machine))
         for port in _PORTS[machine.is_control_plane]:
             said = [(place, answers[port]) for place, answers in tried if port in answers]

@@ -313,6 +313,7 @@ elsewhere:
   kubeadm.nodes.*.role: the same
   kubeadm.nodes.*.server: the same
   kubeadm.upTo: the same
+  kubeadm.configuration: the same
   kubeadm.evidence: the same
   kubeadm.waivers.*.check: the same
   kubeadm.waivers.*.object: the same

@@ -430,3 +430,11 @@ def test_what_is_written_cures_what_was_found() -> None:
     account, role, binding = load(files["health-probe.yaml"])
     assert binding["roleRef"]["name"] == role["metadata"]["name"]
     assert binding["subjects"][0]["name"] == account["metadata"]["name"]
+
+
+def test_a_dead_master_is_one_finding_and_no_evidence_is_asked_of_it() -> None:
+    dead = node("cp-2", "10.0.0.12")
+    dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
+    about_it = [each for each in checked(CP, dead).problems if "cp-2" in str(each.finding)]
+    assert [(each.severity, each.finding.check) for each in about_it] == [(Severity.UNKNOWN, "nodes")]
+    assert said(checked(CP, dead, waive={"nodes@cp-2": "it burnt"}), "nodes") == []
