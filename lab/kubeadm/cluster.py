@@ -107,4 +107,5 @@ class Cluster:
         """Let the token end now; the controller manager removes it then, as it does at its time."""
         path = f"/api/v1/namespaces/kube-system/secrets/bootstrap-token-{self._site.token.partition('.')[0]}"
         now = {"stringData": {"expiration": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}}
-        await plane.call(path, "PATCH", now)
+        while (answer := await plane.call(path, "PATCH", now)) is None or answer.status >= 500:
+            await asyncio.sleep(1.0)  # another fault may have taken etcd's leader

@@ -28,10 +28,11 @@ class Uses:
     ``broken``: calls that were refused, or cut off again and again. One that an API server which stops cuts off or
     turns away is made again, as clients of Kubernetes do.
 
-    ``gap`` is the longest time from one right answer to the next, in seconds.
+    ``gap`` is the longest time from one right answer to the next, in seconds; ``revision`` is etcd's highest.
     """
 
     asked: int = 0
+    revision: int = 0
     wrong: list[str] = field(default_factory=list)
     broken: list[str] = field(default_factory=list)
     gap: float = 0.0
@@ -44,10 +45,15 @@ async def leave(client: Client) -> str:
     return str(found["status"]["token"])
 
 
-async def look(client: Client, token: str) -> str:
+async def look(client: Client, token: str, found: Uses) -> str:
     """Return what is not as it was; empty where all is."""
     if (await client.get(f"{SECRETS}/before"))["data"] != {"key": "dmFsdWU="}:
         return "another Secret"
+    known = found.revision
+    revision = int((await client.get("/api/v1/namespaces/none/events"))["metadata"]["resourceVersion"])  # never cached
+    if revision < known:
+        return f"revision {revision} after {known}"
+    found.revision = max(found.revision, revision)
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
     status = (await client.post(REVIEWS, review))["status"]
     return "" if status.get("authenticated") else f"the token is refused: {status.get('error')}"
@@ -65,7 +71,7 @@ async def use(url: str, context: ssl.SSLContext, stop: Path) -> Uses:
         nonlocal last
         try:
             async with Client(url, context, timeout=LONGEST) as client:
-                if wrong := await look(client, token):
+                if wrong := await look(client, token, found):
                     found.wrong.append(wrong)
                     return
         except KubernetesError as error:

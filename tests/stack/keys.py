@@ -1,5 +1,6 @@
-"""``python -m tests.stack.keys FOLDER ADDRESS``: the id, the revision and the lasting keys of an etcd, as JSON.
+"""``python -m tests.stack.keys FOLDER ADDRESS [MACHINE...]``: the id, revision and keys of an etcd, as JSON.
 
+``passing`` are the keys that go with the machines of these names or addresses.
 ``plain`` are the Secrets that are not encrypted.
 
 ``FOLDER`` has the PKI of the kubeadm cluster whose etcd it is, or was. Run inside a lab.
@@ -16,27 +17,34 @@ from lab.machine.gateway import Gateway, text
 from lab.machine.pki import Authority, Pair, client_context
 from lab.machine.web import Client
 
-PASSING = ("events", "leases", "masterleases", "pods", "minions", "csinodes", "certificatesigningrequests")
-"""What comes and goes with machines and time."""
+PASSING = ("minions", "csinodes", "pods", "leases/kube-node-lease", "masterleases")
+"""What goes with the machine that it names."""
 
 
-async def look(folder: Path, address: str) -> dict[str, Any]:
-    """Ask one member."""
+def member_at(folder: Path, address: str) -> Gateway:
+    """Return the way to one member."""
     pki = folder / "pki"
     pair = Pair(*((pki / f"apiserver-etcd-client.{end}").read_bytes() for end in ("crt", "key")))
-    gateway = Gateway([address], Client(client_context(Authority((pki / "etcd/ca.crt").read_bytes()).crt, pair)))
-    found = await gateway.call(
-        "/v3/kv/range", {"key": text("/registry/"), "range_end": text("/registry0"), "keys_only": True}
-    )
-    keys = (base64.b64decode(each["key"]).decode() for each in found["kvs"])
-    header, secrets = found["header"], await gateway.range("/registry/secrets/")
+    return Gateway([address], Client(client_context(Authority((pki / "etcd/ca.crt").read_bytes()).crt, pair)))
+
+
+async def look(gateway: Gateway, machines: list[str]) -> dict[str, Any]:
+    """Ask one member."""
+    found = await gateway.call("/v3/kv/range", {"key": text("/registry/"), "range_end": text("/registry0")})
+    values = {base64.b64decode(each["key"]).decode(): base64.b64decode(each["value"]) for each in found["kvs"]}
+    header = found["header"]
+
+    def under(*kinds: str) -> list[str]:
+        return [key for key in values for kind in kinds if key.startswith(f"/registry/{kind}/")]
+
     return {
         "cluster": header["cluster_id"],
         "revision": int(header["revision"]),
-        "keys": [key for key in keys if key.split("/")[2] not in PASSING],
-        "plain": [key for key, value in secrets.items() if not value.startswith(b"k8s:enc:secretbox:")],
+        "keys": [*values],
+        "passing": [key for key in under(*PASSING) if any(each.encode() in values[key] for each in machines)],
+        "plain": [key for key in under("secrets") if not values[key].startswith(b"k8s:enc:secretbox:")],
     }
 
 
 if __name__ == "__main__":
-    sys.stdout.write(json.dumps(asyncio.run(look(Path(sys.argv[1]), sys.argv[2]))))
+    sys.stdout.write(json.dumps(asyncio.run(look(member_at(Path(sys.argv[1]), sys.argv[2]), sys.argv[3:]))))

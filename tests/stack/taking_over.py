@@ -104,8 +104,17 @@ def owner(rehearsal: Rehearsal, output: Path | None = None) -> Iterator[list[str
 def keys(rehearsal: Rehearsal, address: str) -> Json:
     """What one member says of etcd."""
     folder = str(rehearsal.run.folder / "kubeadm")
-    found: Json = json.loads(rehearsal.command(sys.executable, "-m", "tests.stack.keys", folder, address))
+    old = [each[key] for each in rehearsal.topology.get("kubeadm", {}).get("nodes", ()) for key in ("name", "address")]
+    found: Json = json.loads(rehearsal.command(sys.executable, "-m", "tests.stack.keys", folder, address, *old))
     return found
+
+
+def lost_nothing(rehearsal: Rehearsal, before: Json, address: str) -> None:
+    """etcd is the one of before, with every key but the old machines' own, and no invariant was broken."""
+    after = keys(rehearsal, address)
+    assert after["cluster"] == before["cluster"] and after["revision"] > before["revision"]
+    assert not {*before["keys"]} - {*before["passing"], *after["keys"]}
+    assert rehearsal.journal("violation") == rehearsal.journal("defect") == []
 
 
 def held_by_a_budget(rehearsal: Rehearsal, node: str) -> str:
@@ -146,10 +155,7 @@ def is_whole(rehearsal: Rehearsal, before: Json, seen: Iterable[tuple[str, bytes
 
     No secret of it is in a file that was left, nor in what was ``seen`` of processes.
     """
-    after = keys(rehearsal, rehearsal.node("cp-1")["address"])
-    assert after["cluster"] == before["cluster"] and after["revision"] > before["revision"]
-    assert not set(before["keys"]) - set(after["keys"])
-    assert rehearsal.journal("violation") == rehearsal.journal("defect") == []
+    lost_nothing(rehearsal, before, rehearsal.node("cp-1")["address"])
     assert [entry["machine"] for entry in rehearsal.journal("etcd-bootstrap")] == ["master-1"]
     shown = [*files(rehearsal.run.folder, rehearsal.project), *seen]
     assert output_of(rehearsal).name in dict(shown), "what the runs said is among them"

@@ -31,7 +31,7 @@ STEPS = {
 LONGEST_GAP = 60.0
 """Seconds without an answer at a VIP, whose lease runs out 10 s after its holder is gone, on a busy host later."""
 BREAKS = 2
-"""How often calls may fail when an API server stops."""
+"""How often calls may have to be made again when an API server stops."""
 MANIFESTS = "controlplane/70-manifests.yaml"
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap"}
 EMBEDDED = {"chart": {"a": "1"}, "folder": {"a": "1"}}
@@ -94,7 +94,7 @@ def watched(living: Rehearsal, *, stopping: int = 3) -> Iterator[None]:
     print("behind the load balancer:", balanced, "at the VIP:", shared)  # noqa: T201 - docs/operations.md has them
     assert living.journal("violation") == []
     assert pods["looks"] and pods["fewest"] >= 1
-    assert balanced["breaks"] <= stopping * BREAKS, balanced
+    assert balanced["failed"] == [] and balanced["breaks"] <= stopping * BREAKS, balanced
     assert balanced["gap"] < LONGEST_GAP and shared["gap"] < LONGEST_GAP
 
 
@@ -257,7 +257,7 @@ def test_all_the_way_through_kills_after_every_step_each_machine_is_installed_on
     rehearsal.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.34.4", "contract": "v1.12"}
     behind_a_load_balancer(rehearsal)
     rehearsal.save()
-    with rehearsal.living(), watched(rehearsal):
+    with rehearsal.living(), watched(rehearsal, stopping=3 * 3):
         for key, version in (("talos", "v1.13.10"), ("talos", "v1.14.0"), ("kubernetes", "v1.35.4")):
             before = len(rehearsal.journal())
             rehearsal.topology["versions"][key] = version

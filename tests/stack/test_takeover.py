@@ -12,7 +12,7 @@ from tests.stack.beside import beside
 from tests.stack.killing import kill_when, look, recover
 from tests.stack.leaks import Processes
 from tests.stack.rehearsal import CHECKOUT, Json, Rehearsal, of_stack
-from tests.stack.taking_over import LONGEST_GAP, finish, goes_on, held_by_a_budget, is_whole, keys, owner
+from tests.stack.taking_over import LONGEST_GAP, finish, goes_on, held_by_a_budget, is_whole, keys, lost_nothing, owner
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.timeout(1200)]
@@ -53,19 +53,13 @@ def test_three_masters_and_two_workers_become_talos_although_the_run_is_killed(m
         assert off[:2] == ["master-1", "master-2"] and "old-1" not in off
         goes_on(moving)
     print("uses:", uses, "probes:", probes)  # noqa: T201 - docs/kubeadm.md has them
-    assert uses["wrong"] == uses["broken"] == []
+    assert uses["wrong"] == uses["broken"] == probes["failed"] == []
     assert probes["breaks"] <= 2 * 3, "a call or two that were under way on a master that goes"
     assert probes["gap"] < LONGEST_GAP
     assert [*off[:2], *sorted(off[2:4]), *off[4:]] == ["master-1", "master-2", "old-1", "old-2", "master-3"]
     assert pods["fewest"] >= 1
     is_whole(moving, before, processes.shown())
     comes_to_an_end(moving)
-
-
-def keeps_its_place(moving: Rehearsal, _: Json) -> None:
-    """The first machine is installed anew under its own name and address."""
-    moving.topology["nodes"][0] |= {"name": "master-1", "address": "10.5.0.11"}
-    moving.topology["kubeadm"]["upTo"] = "master-1"
 
 
 def on_openstack(moving: Rehearsal, _: Json) -> None:
@@ -79,7 +73,7 @@ def on_openstack(moving: Rehearsal, _: Json) -> None:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("moving", [on_openstack, keeps_its_place], indirect=True)
+@pytest.mark.parametrize("moving", [on_openstack], indirect=True)
 def test_a_machine_that_keeps_its_name_and_address_goes_after_a_clean_preflight(moving: Rehearsal) -> None:
     (first, second, *_), waivers = moving.topology["kubeadm"]["nodes"], moving.topology["kubeadm"]["waivers"]
     before = keys(moving, second["address"])
@@ -94,12 +88,8 @@ def test_a_machine_that_keeps_its_name_and_address_goes_after_a_clean_preflight(
     moving.save()
     with owner(moving) as off:
         goes_on(moving)
-    after = keys(moving, first["address"])
-    assert after["cluster"] == before["cluster"] and not {*before["keys"]} - {*after["keys"]}
-    assert moving.journal("violation") == moving.journal("defect") == [] and moving.steps() == {}
-    if "server" not in first:
-        assert off == ["master-1"]
-        return
+    lost_nothing(moving, before, first["address"])
+    assert moving.steps() == {}
     assert off == [] and len(moving.journal("server-stopped")) == 5, "nobody had to do anything"
     assert [each["port"] for each in moving.journal("port-detached")] == [moving.node("takeover-worker-01")["port"]]
     things = json.loads((moving.run.folder / "openstack.json").read_text())["things"].values()
@@ -166,9 +156,7 @@ def test_the_way_back_is_open_while_a_master_of_kubeadms_is_left(moving: Rehears
     undo(moving, "cp-1", "master-1")
     nodes = json.loads(moving.command(sys.executable, str(CHECKOUT / "tests/stack/nodes.py"), admin))
     assert nodes == {name: [] for name in ("master-1", "master-2", "master-3", "old-1", "old-2")}
-    after = keys(moving, "10.5.0.11")
-    assert after["cluster"] == before["cluster"] and not {*before["keys"]} - {*after["keys"]}
-    assert moving.journal("violation") == moving.journal("defect") == []
+    lost_nothing(moving, before, "10.5.0.11")
     del moving.topology["kubeadm"]["upTo"]
     moving.save()
     joined = len(moving.journal("etcd-member-added"))

@@ -1,68 +1,95 @@
-"""What holds the way from kubeadm to Talos up, and what older clusters bring along. These tests take very long."""
+"""What holds the way from kubeadm to Talos up, and what older clusters bring along."""
 
+import re
+import sys
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from lab import control
+from lab.machine.pki import Authority
+from machinery.pki import SERVER
 from tests.kubeadm.real import OTHERS, certificates
 from tests.stack.beside import beside
 from tests.stack.rehearsal import Json, Rehearsal
-from tests.stack.taking_over import LONGEST_GAP, goes_on, is_whole, keys, owner
-from tests.waiting import eventually
+from tests.stack.taking_over import LONGEST_GAP, goes_on, is_whole, keys, lost_nothing, owner
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = [pytest.mark.stack, pytest.mark.timeout(1200)]
 
 
-def unknown_as_localhost(_: Rehearsal, cluster: Json) -> None:
-    """kubeadm's API servers have the names in their certificates that it gives them by itself."""
+def neglected(moving: Rehearsal, cluster: Json) -> None:
+    """kubeadm's API servers are not known as localhost, as it makes them. The second node keeps name and address."""
     del cluster["apiServer"]
+    moving.node("cp-2").update(name="master-2", address="10.5.0.12")
 
 
-def votes(moving: Rehearsal, name: str) -> bool:
-    """Whether the etcd of a machine answers with a majority."""
-    found = next(each for each in control.machines(at=moving.run.socket) if each["name"] == name)
-    return bool(found["etcd"]["healthy"])
+def renew_for_localhost(moving: Rehearsal, old: Json) -> None:
+    """Give an API server a certificate with two more names, which it takes as it runs."""
+    pki = moving.run.folder / "machines/kubeadm" / old["name"] / "etc/kubernetes/pki"
+    authority = Authority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
+    pair = authority.issue("kube-apiserver", [SERVER], hosts=[old["address"], "10.5.0.5", "localhost", "127.0.0.1"])
+    (pki / "apiserver.key").write_bytes(pair.key)
+    (pki / "apiserver.crt").write_bytes(pair.crt)
 
 
-@pytest.mark.parametrize("moving", [unknown_as_localhost], indirect=True)
-def test_a_dead_master_and_a_certificate_hold_the_move_up_before_anything_joins(moving: Rehearsal) -> None:
-    moving.topology["rollout"]["timeout"] = 25
+def up_to(moving: Rehearsal, node: str, *, timeout: int = 300) -> None:
+    moving.topology["kubeadm"]["upTo"], moving.topology["rollout"]["timeout"] = node, timeout
     moving.save()
-    moving.power("master-2", "off")
+
+
+def stops(moving: Rehearsal, at: str, saying: str) -> str:
+    """Run ``up`` with little patience to a node at which it stops; on a busy host it stops earlier first."""
+    for timeout in (10, 30, 90):
+        up_to(moving, at, timeout=timeout)
+        said = moving.up(fails=True)
+        if saying in said.partition("Diagnostics:")[2]:
+            up_to(moving, at)
+            return said
+    pytest.fail(said)
+
+
+@pytest.mark.parametrize("moving", [neglected], indirect=True)
+def test_each_fault_stops_the_move_with_its_cure_and_the_move_goes_on_after_it(moving: Rehearsal) -> None:
+    """A dead master, certificates without localhost, a token that has ended, a learner, a kept name and address."""
+    before = keys(moving, "10.5.0.13")
+    moving.power("master-1", "off")
+    moving.fault("master-3", "token-expired")
+    said = stops(moving, "cp-1", "master-1 is not up: no connection to its etcd")
+    (member,) = {*re.findall(r"`etcdctl member remove (\w+)`", said)}
+    moving.command(
+        sys.executable, "-m", "tests.stack.removing", str(moving.run.folder / "kubeadm"), "10.5.0.13", member
+    )
+
     said = moving.up(fails=True)
-    assert "master-2 is not up: no connection to its etcd" in said and "`etcdctl member remove " in said
-    moving.power("master-2", "on")
-    eventually(lambda: votes(moving, "master-2"), what="its etcd to be back")
-    assert "[api-certificate]" in moving.up(fails=True)
-    assert moving.journal("etcd-member-added") == moving.journal("violation") == []
+    assert "nothing was changed" in said and "[api-certificate]" in said and "[bootstrap-token]" in said, said
+    assert moving.journal("etcd-member-added") == []
+    moving.topology["kubeadm"]["waivers"].append({"check": "nodes", "object": "master-1", "reason": "it burnt"})
+    moving.clear("master-3", "token-expired")
+    for old in moving.topology["kubeadm"]["nodes"][1:3]:
+        renew_for_localhost(moving, old)
+
+    moving.fault("cp-1", "etcd-behind")
+    stops(moving, "cp-1", "a learner that does not vote yet")
+    moving.clear("cp-1", "etcd-behind")
+
+    up_to(moving, "master-2")
+    with owner(moving) as off:
+        goes_on(moving)
+    assert off == ["master-2"] and moving.steps() == {}
+    assert "/registry/minions/master-1" not in keys(moving, "10.5.0.12")["keys"]
+    lost_nothing(moving, before, "10.5.0.12")
 
 
-def stops(moving: Rehearsal, at: str) -> str:
-    """Run ``up`` to a node at which it stops; return what it says."""
-    moving.topology["kubeadm"]["upTo"] = at
-    moving.topology["rollout"]["timeout"] = 30
-    moving.save()
-    said = moving.up(fails=True)
-    moving.topology["rollout"]["timeout"] = 300
-    moving.save()
-    return said
-
-
-def test_what_holds_a_machine_up_is_said_and_the_move_goes_on_when_it_is_cured(moving: Rehearsal) -> None:
+@pytest.mark.exhaustive
+def test_a_token_that_ends_half_way_holds_the_next_machine_up(moving: Rehearsal) -> None:
     before = keys(moving, "10.5.0.11")
     with owner(moving):
-        moving.fault("cp-1", "etcd-behind")
-        assert "a learner that does not vote yet" in stops(moving, "cp-1")
-        moving.clear("cp-1", "etcd-behind")
+        up_to(moving, "cp-1")
         goes_on(moving)
         moving.fault("master-2", "token-expired")
-        assert "kubeadm's bootstrap token, which may have ended" in stops(moving, "cp-2")
+        stops(moving, "cp-2", "kubeadm's bootstrap token, which may have ended")
         moving.clear("master-2", "token-expired")
-        goes_on(moving)
-        del moving.topology["kubeadm"]["upTo"]
-        moving.save()
+        up_to(moving, "cp-3")
         goes_on(moving)
     is_whole(moving, before)
 
@@ -77,6 +104,7 @@ def behind_keepalived(release: Path, moving: Rehearsal, cluster: Json) -> None:
     moving.topology["kubeadm"]["waivers"].append({"check": "etcd-v2-data", "reason": "a new etcd has none"})
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "moving", [pytest.param(partial(behind_keepalived, each), id=each.name) for each in OTHERS], indirect=True
 )
