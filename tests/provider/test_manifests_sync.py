@@ -88,7 +88,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     async def client(fleet: Fleet, machine: Machine) -> ControlPlane:
         return found.planes[machine.name]
 
-    monkeypatch.setattr(Pace.__init__, "__defaults__", (1000.0, 1.0, 1000.0))  # what is not there at once is missing
+    monkeypatch.setattr("provider.node.CLOSELY", Pace(1000.0, 1.0, 1000.0))  # what is not there at once is missing
     monkeypatch.setattr(Fleet, "client", client)
     monkeypatch.setattr("provider.manifests_sync.ready_api", api)
     monkeypatch.setattr("provider.refreshing.ready_api", api)

@@ -27,7 +27,8 @@ def renew_for_localhost(moving: Rehearsal, old: Json) -> None:
     """Give an API server a certificate with two more names, which it takes as it runs."""
     pki = moving.run.folder / "machines/kubeadm" / old["name"] / "etc/kubernetes/pki"
     authority = Authority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
-    pair = authority.issue("kube-apiserver", [SERVER], hosts=[old["address"], "10.5.0.5", "localhost", "127.0.0.1"])
+    hosts = ["kubernetes.default.svc", old["address"], "10.5.0.5", "localhost", "127.0.0.1"]
+    pair = authority.issue("kube-apiserver", [SERVER], hosts=hosts)
     (pki / "apiserver.key").write_bytes(pair.key)
     (pki / "apiserver.crt").write_bytes(pair.crt)
 
