@@ -15,7 +15,7 @@ from cli.terminal import paint, say, say_json, warn
 from findings import Finding, written
 from machineconfig import Plan, PlanError, make_plan
 from machineconfig.checks import CHECKS
-from machineconfig.evidence import preflight_faults
+from machineconfig.evidence import not_carried, preflight_faults
 from machineconfig.secrets_source import secrets_source
 from snapshots.settings import not_recipients
 from stackfile import StackFileError
@@ -120,6 +120,7 @@ def _check(file: StackFile, without_secrets: bool) -> _Checked:
         *plan.topology.warnings,
         *plan.warned,
         *key_warnings(file, plan),
+        *not_carried(plan, file.folder),
         *(missing if without_secrets else ()),
         *((*imported.missing, *imported.warnings) if imported else ()),
     )

@@ -73,7 +73,7 @@ class StackFile:
 
     def located(self, finding: Finding) -> Finding:
         """A finding of this file with the line of what it is about, or of the nearest thing around it."""
-        if not finding.place.is_in_a_stack_file:
+        if not finding.place.is_in_a_stack_file or finding.place.file not in ("", self.path.name):
             return finding
         place = replace(finding.place, file=self.path.name, line=self.line_of(finding.place.path))
         return replace(finding, place=place)

@@ -14,7 +14,7 @@ from components.ways import found_by_nobody
 from findings import Finding
 from machineconfig import PlanError, make_plan, plan
 from machineconfig.checks import check_all
-from machineconfig.evidence import differences, preflight_faults
+from machineconfig.evidence import differences, not_carried, preflight_faults
 from machineconfig.model import Patch, withheld
 from machineconfig.placeholder import filled
 from machineconfig.secrets_source import STORED, TOKEN, SecretsSource, secrets_source
@@ -73,7 +73,7 @@ def prepare(config: pulumi.Config, beside: Sequence[str] = ()) -> Plan:
         faults += contradictions(PLATFORMS[kind]().environment(made.topology), os.environ)
     if made is None or faults:
         raise refuse(faults)
-    of_others = (*strays(made.topology, PROJECT), *locked_out(made.topology))
+    of_others = (*strays(made.topology, PROJECT), *locked_out(made.topology), *not_carried(made, PROJECT))
     for warning in (*made.warnings, *(imported.warnings if imported else ()), *of_others):
         pulumi.log.warn(str(warning))
     if otherwise := differences(made.topology, PROJECT):

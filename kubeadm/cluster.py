@@ -2,6 +2,7 @@
 
 from findings import NOTHING
 from kubeadm.existing import Existing
+from kubeadm.static_pods import StaticPod
 from kubeadm.transcript import CONTROL_PLANES, Transcript
 from versioning import Contract, Version, read_version
 from versioning.compatibility import SUPPORT
@@ -46,13 +47,16 @@ def cluster(existing: Existing, talos: Version, out: Transcript) -> None:
             out.change(given.place(*field), NOTHING, f"is left out: {why}")
 
 
+def api_servers(existing: Existing) -> dict[str, StaticPod]:
+    """Return one for each tag that their images have."""
+    return {pod.image.partition("@")[0].rpartition(":")[2]: pod for pod in existing.pods if pod.section == "apiServer"}
+
+
 def _version(existing: Existing, talos: Version, out: Transcript) -> None:
     """Take the version that runs; the configuration may have a label such as stable-1.33."""
     given = existing.configuration
     place, text = given.place("kubernetesVersion"), given.kubernetes_version
-    running = {
-        pod.image.partition("@")[0].rpartition(":")[2]: pod for pod in existing.pods if pod.section == "apiServer"
-    }
+    running = api_servers(existing)
     if len(running) > 1:
         message = "are the versions of the API servers"
         cure = "finish the upgrade with `kubeadm upgrade` first"

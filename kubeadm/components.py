@@ -53,7 +53,7 @@ class Carrier:
             message = f"is --{first.name}, which Talos sets itself: with another one {SECTIONS[section]} does not start"
             cure = "take it out of the cluster first, or waive it to take Talos's"
             self.out.refuse(first.place, first.value, message, cure, waiver)
-        elif any(each.value.startswith("/") for each in arguments):
+        elif first.name != "etcd-prefix" and any(each.value.startswith("/") for each in arguments):
             self.out.refuse(
                 first.place, first.value, "is a path of the machine, which Talos has not", _OWN_FILE, waiver
             )

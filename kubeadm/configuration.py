@@ -103,6 +103,7 @@ class ClusterConfiguration:
         self.has_proxy = not self._get(bool, "proxy", "disabled")
         self.has_dns = not self._get(bool, "dns", "disabled")
         self.external_etcd = self._get(dict, "etcd", "external")
+        self.external_endpoints = tuple(map(str, self._get(list, "etcd", "external", "endpoints")))
         self.components = {name: self._component(name) for name in SECTIONS}
         self._findings += self._unknown()
         if self._findings:
@@ -131,7 +132,7 @@ class ClusterConfiguration:
         if isinstance(value, kind):
             return value
         what = {str: "text", bool: "true or false", dict: "a map", list: "a list"}[kind]
-        self._refuse(path, f"{show(value)} is not {what}")
+        self._refuse(path, f"is not {what}" if "extraEnvs" in path else f"{show(value)} is not {what}")
         return kind()
 
     def _refuse(self, path: tuple[str | int, ...], message: str) -> None:

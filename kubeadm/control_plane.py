@@ -27,6 +27,8 @@ def control_plane(existing: Existing, out: Transcript) -> None:
 
 def external_cloud(argument: Argument, out: Transcript) -> None:
     """Tell Talos of an external cloud provider; those inside Kubernetes are gone."""
+    if not argument.value:
+        return
     if argument.value != "external":
         message = "is a cloud provider inside Kubernetes, which has none any more"
         out.refuse(argument.place, argument.value, message, "move to the external one of your cloud first")
@@ -65,10 +67,9 @@ def external_etcd(existing: Existing, out: Transcript) -> None:
     """Refuse an etcd that the configuration names elsewhere."""
     given = existing.configuration
     if given.external_etcd:
-        endpoints = ", ".join(map(str, given.external_etcd.get("endpoints") or ()))
         message = "is an etcd that does not run on the control planes, and Talos can join no other"
         cure = "move it onto the control planes first, or restore a snapshot of it in a new cluster"
-        out.refuse(given.place("etcd", "external"), endpoints, message, cure)
+        out.refuse(given.place("etcd", "external"), ", ".join(given.external_endpoints), message, cure)
 
 
 def _etcd(existing: Existing, out: Transcript) -> None:

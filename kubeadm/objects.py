@@ -56,7 +56,7 @@ def read_value(file: str, value: object) -> Iterator[Object]:
         return
     kind = str(value["kind"])
     if kind.endswith("List") and isinstance(value.get("items"), list):
-        for item in value["items"]:
+        for item in (each for each in value["items"] if isinstance(each, Mapping)):
             # The API leaves the kind out of the items of a list.
             yield from read_value(file, {"kind": kind.removesuffix("List"), **item})
     elif kind == "ConfigMap":
@@ -85,7 +85,7 @@ def _config_map(value: Mapping[str, Any]) -> Iterator[Object]:
     for key, text in (value.get("data") or {}).items():
         if key == COREFILE:
             yield Object(_named("ConfigMap", value), {"kind": COREFILE, "text": text})
-        elif key != "kubeconfig.conf":
+        elif key != "kubeconfig.conf" and isinstance(text, str):
             yield from read_texts({f"ConfigMap {name}": text})
 
 

@@ -25,7 +25,7 @@ from lab.passphrase import Passphrase
 from lab.run import Run
 from lab.settings import chosen
 from lab.stackfile import StackError, StackFile, read
-from lab.tools.kubernetes import built
+from lab.tools.kubernetes import built, version_in
 
 PLATFORM_SECRETS = {
     "openstack": {"openstackSecret": "{value}"},
@@ -109,6 +109,15 @@ def import_kubeadm(config: dict[str, Any], run: Run, passphrase: Passphrase) -> 
         cluster["secrets"].pop("generate", None)
         token = (folder / "token").read_text().strip()
         config[f"{PROJECT}:bootstrapToken"] = {"secure": passphrase.encrypt(token)}
+        _waive_its_version(cluster, version_in(Path(run.settings()["kubernetes"])))
+
+
+def _waive_its_version(cluster: dict[str, Any], runs: str) -> None:
+    """Let the preflight pass, and say why, where the lab has not the minor version of the stack."""
+    old, wanted = cluster.get("kubeadm"), str((cluster.get("versions") or {}).get("kubernetes"))
+    if isinstance(old, dict) and wanted.rpartition(".")[0] != runs.rpartition(".")[0]:
+        waiver = {"check": "kubernetes-version", "object": runs, "reason": "the lab runs it on both kinds of machines"}
+        old["waivers"] = [*(old.get("waivers") or ()), waiver]
 
 
 def start_etcd(config: dict[str, Any], snapshot: str) -> None:

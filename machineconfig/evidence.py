@@ -9,6 +9,8 @@ from pathlib import Path
 
 from findings import Finding, FindingsError, near
 from kubeadm.objects import Object, read_texts
+from machineconfig import plan
+from machineconfig.checks import configuration
 from topology import Topology
 
 _HOW = "`talos-stacks kubeadm preflight --help` says how it is made"
@@ -59,6 +61,27 @@ def differences(topology: Topology, folder: Path) -> str:
     cluster = Cluster(_configuration(folder, topology.kubeadm.configuration), Plan.of(topology, datetime.now(UTC)))
     lines = (f"  {line}" for line in settings.transcript(cluster).changed)
     return "\n".join(["with the patches of `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
+
+
+def not_carried(made: plan.Plan, folder: Path) -> Iterator[Finding]:
+    """Warn of arguments that kubeadm's control planes have and the nodes lack; the manifests may lack them too."""
+    topology, node = made.topology, made.topology.controlplanes[0]
+    if topology.kubeadm is None or topology.kubeadm.configuration is None or node.name not in made.patches:
+        return
+    from kubeadm.preflight import Cluster, Plan, settings
+
+    given, final = topology.kubeadm.configuration, configuration.made(topology, node, made.patches[node.name])
+    try:
+        needed = [*settings.arguments(Cluster(_configuration(folder, given), Plan.of(topology, datetime.now(UTC))))]
+    except FindingsError:  # among the faults
+        return
+    for section, name in needed:
+        is_typed = name == "oidc-issuer-url" and topology.api_server.oidc
+        if not (is_typed or isinstance(final, Finding)) and final.find("cluster", section, "extraArgs", name) is None:
+            message = f"gives the {section} --{name}, and {node.name} would run without"
+            yield Finding.at(
+                ("kubeadm", "configuration"), given, message, "`talos-stacks kubeadm transcribe` carries it"
+            )
 
 
 def _configuration(folder: Path, given: str) -> list[Object]:

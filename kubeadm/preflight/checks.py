@@ -20,8 +20,9 @@ class Check:
 
 CHECKS: Mapping[str, Check] = {
     "nodes": Check(machines.nodes, "all machines of the cluster are known"),
-    "settings": Check(settings.carried, "Talos can do what the ClusterConfiguration says"),
-    "networks": Check(settings.networks, "the stack has the cluster's networks and DNS domain; at preview and `up`"),
+    "settings": Check(settings.carried, "Talos can do what the ClusterConfiguration and the static pods say"),
+    "networks": Check(settings.networks, "the stack has the cluster's endpoint and networks; at preview and `up`"),
+    "kubernetes-version": Check(settings.version, "the stack has the minor version that runs; at preview and `up`"),
     "etcd-stacked": Check(etcd.stacked, "etcd runs on the control planes, at the addresses of the API servers"),
     "etcd-version": Check(etcd.versions, "Talos's etcd is of the running minor version or the next one"),
     "etcd-v2-data": Check(etcd.v2_data, "etcd 3.5 has no data of its second API"),
@@ -46,7 +47,7 @@ CHECKS: Mapping[str, Check] = {
     "clock": Check(machines.clocks, "control planes follow time servers"),
     "node-ports": Check(machines.ports, "both kinds of machines reach each other"),
 }
-
+_FORESEEN = ("settings", "networks", "kubernetes-version", "etcd-stacked", "etcd-version")
 
 LISTS: Mapping[str, Mapping[str, str]] = {
     "/apis/apps/v1/daemonsets": {},
@@ -78,4 +79,4 @@ def preflight(objects: Sequence[Object], plan: Plan, waivers: Mapping[str, str],
 def foreseen(configuration: Sequence[Object], plan: Plan, waivers: Mapping[str, str]) -> list[Finding]:
     """Return what stops a move by the ClusterConfiguration alone, whatever else the cluster has. Raises as above."""
     stopping = preflight(configuration, plan, waivers, Place()).of(Severity.STOP)
-    return [each for each in stopping if each.check in ("settings", "networks", "etcd-stacked", "etcd-version")]
+    return [each for each in stopping if each.check in _FORESEEN]

@@ -13,7 +13,6 @@ from kubeadm.nodes import address_of, is_control_plane, of_kubeadm
 from kubeadm.objects import Object
 from kubeadm.transcript import Transcript
 from topology import Topology
-from topology.network import ClusterNetwork
 from versioning import Version
 
 EVIDENCE = "NodeEvidence"
@@ -38,16 +37,15 @@ class Plan:
     token: str = ""
     opens_cilium_alone: bool | None = None
     """Whether the nodes let in what Cilium sends, and no other CNI; None where no stack says it."""
-    network: ClusterNetwork | None = None
+    topology: Topology | None = None
     """That of the stack, where there is one."""
 
     @classmethod
     def of(cls, topology: Topology, now: datetime, token: str = "") -> "Plan":
         """Return what a stack brings."""
-        network = topology.network
         is_shut = topology.firewall is not None or topology.platform.has_security_groups
         newest = max(map(topology.talos_of, topology.controlplanes))
-        return cls(newest, now, token, is_shut and network.cni_ports is None, network)
+        return cls(newest, now, token, is_shut and topology.network.cni_ports is None, topology)
 
 
 @dataclass(frozen=True)

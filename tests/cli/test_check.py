@@ -3,9 +3,12 @@ import os
 import shutil
 from pathlib import Path
 
+import pytest
+
 from machineconfig.checks import CHECKS
 from tests.cli.conftest import ROOT, Run
 from tests.kubeadm.authorities import pki, write
+from tests.kubeadm.clusters import configuration
 
 TAINT = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
 
@@ -243,6 +246,25 @@ def test_a_kubeadm_pki_is_checked_where_it_is_there(checkout: Path, run: Run) ->
     assert code == 2 and len(out.splitlines()) == 3
     assert "secrets.importFrom: pki sa.key is missing or empty; copy it from /etc/kubernetes/pki" in out
     assert "secrets.importFrom: pki ca.crt of CN=kubernetes belongs to another key" in out
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        (configuration(), "old.yaml: networking.dnsDomain: corp.test is what runs"),
+        (configuration(), "old.yaml gives the apiServer --service-account-issuer, and cp-1 would run without"),
+        (configuration(etcd__external={"endpoints": 5}), "old.yaml: etcd.external.endpoints: 5 is not a list"),
+        (configuration(apiServer__extraEnvs="TOKEN=hunter2"), "old.yaml: apiServer.extraEnvs: is not a list"),
+        ("{kind: List, items: [null]}", "old.yaml needs one ClusterConfiguration, and has 0"),
+        ("{kind: ConfigMap, metadata: {name: kubeadm-config}, data: {ClusterConfiguration: {}}}", "and has 0"),
+    ],
+)
+def test_the_configuration_of_kubeadm_is_checked_too(checkout: Path, run: Run, text: str, said: str) -> None:
+    stack = (ROOT / "tests/topology/valid/kubeadm.yaml").read_text()
+    (checkout / "Pulumi.lab.yaml").write_text(stack.replace("kubeadm:\n", "kubeadm:\n      configuration: old.yaml\n"))
+    (checkout / "old.yaml").write_text(text)
+    code, out, err = run("check")
+    assert code == 2 and said in out + err
 
 
 def test_evidence_and_waivers_of_a_preflight_are_checked_without_the_cluster(checkout: Path, run: Run) -> None:

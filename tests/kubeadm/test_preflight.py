@@ -438,3 +438,10 @@ def test_a_dead_master_is_one_finding_and_no_evidence_is_asked_of_it() -> None:
     about_it = [each for each in checked(CP, dead).problems if "cp-2" in str(each.finding)]
     assert [(each.severity, each.finding.check) for each in about_it] == [(Severity.UNKNOWN, "nodes")]
     assert said(checked(CP, dead, waive={"nodes@cp-2": "it burnt"}), "nodes") == []
+
+
+def test_settings_are_judged_as_they_run() -> None:
+    stale: dict[str, Any] = {"apiServer__extraArgs": arguments(oidc_ca_file="/etc/ca.pem")}
+    assert said(checked(api_server("--token-auth-file=/etc/tokens"), **stale), "settings") == [
+        "stop 1.yaml: --token-auth-file: /etc/tokens is a path of the machine, which Talos has not"
+    ]

@@ -47,7 +47,10 @@ def pki() -> dict[str, str]:
 
 @pytest.fixture
 def lab(started: Rehearsal, pki: dict[str, str]) -> Rehearsal:
-    started.topology = found = topology() | {"secrets": {"importFrom": "pki"}}
+    started.topology = found = topology() | {
+        "secrets": {"importFrom": "pki"},
+        "endpoint": "https://lb.example.net:6443",
+    }
     found["kubeadm"]["configuration"] = "old.yaml"
     found["network"] |= {"podSubnets": ["10.203.0.0/16"], "serviceSubnets": ["10.202.0.0/16"], "dnsDomain": "corp.test"}
     authorities.write(pki, started.project / "pki")
@@ -56,7 +59,7 @@ def lab(started: Rehearsal, pki: dict[str, str]) -> Rehearsal:
 
 def preview(lab: Rehearsal, *, fails: bool = True, **changes: Any) -> str:
     """Of a cluster with these changes to its ClusterConfiguration, saved as kubectl prints it."""
-    data = {"ClusterConfiguration": configuration(**changes)}
+    data = {"ClusterConfiguration": configuration(**{"kubernetesVersion": "v1.35.1", **changes})}
     saved = {"kind": "ConfigMap", "metadata": {"name": "kubeadm-config"}, "data": data}
     (lab.project / "old.yaml").write_text(yaml.safe_dump(saved))
     lab.write()
@@ -87,15 +90,22 @@ def test_an_external_etcd_is_refused_once(lab: Rehearsal) -> None:
     assert places(said, "etcd-stacked") == {"etcd.external"} and "1 fault; nothing was changed" in said
 
 
+def test_a_stack_that_is_not_the_cluster_is_refused(lab: Rehearsal) -> None:
+    said = preview(lab, kubernetesVersion="v1.33.5", controlPlaneEndpoint="10.5.0.11", networking__podSubnet=None)
+    assert places(said, "kubernetes-version") == {"kubernetesVersion"}
+    assert places(said, "networks") == {"controlPlaneEndpoint", "networking.podSubnet"}
+
+
 def test_what_is_waived_passes_and_the_preview_says_what_will_differ(lab: Rehearsal) -> None:
     lab.topology["kubeadm"]["waivers"] += [{"check": "settings", "object": "etcd.extraEnvs.GOGC", "reason": "unused"}]
     said = preview(
         lab,
         fails=False,
         etcd__local__extraEnvs=NOT_CARRIED["etcd__local__extraEnvs"],
-        apiServer__extraArgs=arguments(encryption_provider_config="/etc/kubernetes/never-in-a-checkout.yaml"),
+        apiServer__extraArgs=arguments(encryption_provider_config="/etc/never-in-a-checkout.yaml", etcd_prefix="/corp"),
     )
     assert "old.yaml: apiServer.extraArgs.anonymous-auth: is false on Talos" in said
+    assert "gives the apiServer --etcd-prefix, and cp-1 would run without" in said and said.count("run without") == 1
 
 
 @pytest.mark.parametrize(
