@@ -31,25 +31,30 @@ class BeforeUpgrade:
         self._schematics = schematics
         self._credentials = credentials
         self._patience = patience
-        self._done: asyncio.Task[None] | None = None
+        self._done: asyncio.Task[list[str]] | None = None
 
-    async def done(self) -> None:
-        """Wait until all of it is. Raises ImageMissing, NotReady and SnapshotError."""
+    async def done(self) -> list[str]:
+        """Return the nodes that an earlier run left half way. Raises ImageMissing, NotReady and SnapshotError."""
         if self._done is None:
             self._done = asyncio.create_task(self._do())
-        await asyncio.shield(self._done)
+        return await asyncio.shield(self._done)
 
-    async def _do(self) -> None:
+    async def _do(self) -> list[str]:
+        from provider.unfinished import unfinished  # a preview asks no machine
+
         topology, credentials = self._topology, await self._credentials()
         runs_it = await pulled(topology, self._schematics, credentials, self._patience)
         changing = [node for node in topology.nodes if runs_it.get(node.name) is False]
         if not changing:
-            return
+            return []
         planes = [node for node in changing if node.is_controlplane]
         await self._one_may_go_down(planes, credentials)
-        await self._pods_may_go([Machine.of(node) for node in changing], credentials)
+        half_way = await unfinished([Machine.of(plane) for plane in topology.controlplanes], credentials) or ()
+        if not half_way:  # their pods would use the budgets up; each drain still keeps to them
+            await self._pods_may_go([Machine.of(node) for node in changing], credentials)
         if planes:
             await keep_snapshot(topology, topology.controlplanes, credentials, self._patience, before="upgrade")
+        return [node.name for node in topology.nodes if str(node.address) in half_way]
 
     async def _one_may_go_down(self, planes: Sequence[Node], credentials: Credentials) -> None:
         """Wait until etcd can spare one of them; the others are asked in their turn. Raises NotReady."""

@@ -9,8 +9,8 @@ from talosapi.conditions import in_maintenance
 from talosapi.waiting import Patience, label, saying
 from topology import Node, Topology
 
-_WITHOUT = frozenset({Code.UNIMPLEMENTED, Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
-"""What an older Talos answers, whose upgrade pulls the image, and a machine that is away, which is told later."""
+_AWAY = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
+"""A machine that is away is told later."""
 
 
 class ImageMissing(Exception):  # noqa: N818 - what a person has to mend is the stack file or a registry
@@ -41,7 +41,7 @@ async def pulled(
             async with saying(patience.report, lambda waited: f"{waiting} after {waited:.0f} s"):
                 await client.pull(image, timeout=patience.timeout)
         except TalosError as error:
-            if error.code in _WITHOUT or await in_maintenance(fleet, node):
+            if error.code in _AWAY or await in_maintenance(fleet, node):
                 return ""
             return f"{label(node)}: cannot pull {image}: {error.message}"
         return ""

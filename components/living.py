@@ -39,7 +39,7 @@ class Telling:
             pulumi.Output.all(*(each.urn for each in applied)).apply(lambda _: self._say())
 
     async def _tell(self, args: pulumi.ResourceHookArgs) -> None:
-        old, new = await _text(args.old_inputs), await _text(args.new_inputs)
+        old, new = await configuration_in(args.old_inputs), await configuration_in(args.new_inputs)
         sides = both(old, new) if old and new else None
         if sides is None:
             return
@@ -71,7 +71,7 @@ class Telling:
             (pulumi.log.warn if away else pulumi.log.info)(f"{line}{away}")
 
 
-async def _text(inputs: Any) -> str:
-    """Return the configuration; nothing where it is not known yet."""
+async def configuration_in(inputs: Any) -> str:
+    """Return the configuration in the inputs of an apply; nothing where it is not known yet."""
     value = await pulumi.Output.from_input((inputs or {}).get(_INPUT)).future()
     return value if isinstance(value, str) else ""

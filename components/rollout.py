@@ -7,6 +7,7 @@ finds the machine still down, before another one is touched.
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
 from functools import cached_property, partial
 
 import pulumi
@@ -14,6 +15,8 @@ import pulumi
 from components.before_taking_over import BeforeTakingOver
 from components.before_upgrade import BeforeUpgrade
 from components.lifecycle import control_planes, way_of
+from components.living import configuration_in
+from components.moved_images import refuse_moved_images
 from components.record import Record
 from components.turns import LOOK, Turns
 from machineconfig import NodeFacts
@@ -63,6 +66,7 @@ class Rollout:
         self._before_taking_over = BeforeTakingOver(
             topology, self._planes, self._credentials, self._patience, record.departures
         )
+        self._votes: dict[str, AsyncExitStack] = {}
         self._ends: list[pulumi.Resource] = []
         self._living: asyncio.Task[bool | None] | None = None
         self._with_the_provider: dict[str, asyncio.Task[None]] = {}
@@ -120,8 +124,8 @@ class Rollout:
         if await self.living() is False or await self._answers(node):
             return
         await self._no_control_plane_leaves()
-        await self._before_upgrade.done()
-        await self._turns.begin(node, _no_reboot_of_ours)
+        # The provider asks the arithmetic itself, right before it reboots the machine.
+        await self._turns.begin(node, unfinished=await self._before_upgrade.done())
 
     async def _no_control_plane_leaves(self) -> None:
         """Wait until those that are replaced have left: two that go at the same time could be one too many.
@@ -132,8 +136,17 @@ class Rollout:
 
     async def _machine_changes(self, args: pulumi.ResourceHookArgs) -> None:
         if await self.living() is not False:
-            await self._turns.begin(self._topology.node(args.name), self._may_go_down)
+            await self._turns.begin(self._topology.node(args.name), spared=self._spends_the_vote)
         self._leave_to_the_provider(self._topology.node(args.name))
+
+    async def _spends_the_vote(self, node: Node) -> None:
+        """Let no control plane leave until the platform is done: nothing shows that this one is about to stop."""
+        from provider.spare_vote import spare_vote  # a preview asks no machine
+
+        async with AsyncExitStack() as held:
+            await held.enter_async_context(spare_vote(node, await self._credentials(), self._patience))
+            await self._may_go_down(node)
+            self._votes[node.name] = held.pop_all()
 
     async def _joining(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -172,7 +185,7 @@ class Rollout:
         The machine is asked too, because undoing an edit by hand could reboot it.
         """
         applied = self._applied.get(node.name)
-        if applied is None or not applied.differs_by_installer_only(await _text(args)):
+        if applied is None or not applied.differs_by_installer_only(await configuration_in(args.new_inputs)):
             return False
         try:
             async with LOOK.fleet(await self._credentials()) as fleet:
@@ -190,16 +203,18 @@ class Rollout:
 
         self._with_the_provider[node.name] = asyncio.create_task(say())
 
-    def _provider_is_done(self, name: str) -> None:
+    async def _provider_is_done(self, name: str) -> None:
+        if held := self._votes.pop(name, None):
+            await held.aclose()
         if task := self._with_the_provider.pop(name, None):
             task.cancel()
 
     async def _changed(self, args: pulumi.ResourceHookArgs) -> None:
-        self._provider_is_done(args.name)
+        await self._provider_is_done(args.name)
         await self._turns.finish(self._topology.node(args.name))
 
     async def _failed(self, args: pulumi.ErrorHookArgs) -> bool:
-        self._provider_is_done(args.name)
+        await self._provider_is_done(args.name)
         self._turns.end(self._topology.node(args.name), failed=True)
         return False
 
@@ -261,10 +276,11 @@ class Rollout:
         from provider.configuring import configure, let_pods_come  # a preview asks no machine
         from provider.release import Release
 
-        await self._answers(node)
+        is_new, text = await self._answers(node), await configuration_in(args.new_inputs)
+        if not is_new and not self._topology.move and (applied := self._applied.get(node.name)):
+            await refuse_moved_images(node, applied.text, text, await self._credentials())
         if self._topology.rollout.apply_mode not in _REBOOTING:
             return
-        text = await _text(args)
         boots = await self._boots(node, text)
         if boots is None:
             await self._may_go_down(node)
@@ -313,11 +329,3 @@ class Rollout:
         credentials = await self._secret.future()
         assert credentials is not None  # noqa: S101 - hooks run in updates only, where the secrets are known
         return credentials
-
-
-async def _text(args: pulumi.ResourceHookArgs) -> str:
-    return str(await pulumi.Output.from_input((args.new_inputs or {})["machineConfigurationInput"]).future())
-
-
-async def _no_reboot_of_ours(_: Node) -> None:
-    """The provider asks the arithmetic itself, right before it reboots the machine, and waits for it to be back."""

@@ -11,6 +11,7 @@ from talosapi.quorum import Step
 from talosapi.waiting import Patience, not_ready, wait
 from topology import KubeadmNode, MachineType, Node, Topology
 
+Gate = Callable[[Node], Awaitable[None]]
 LOOK = Patience(timeout=5)
 """How long is looked for what is there: a living cluster, machines that are sick."""
 
@@ -60,20 +61,31 @@ class Turns:
         self._workers_up: asyncio.Task[None] | None = None
         self._stopped_by: str | None = None
 
-    async def begin(self, node: Node, ready: Callable[[Node], Awaitable[None]], *, joins: bool = False) -> None:
+    async def begin(
+        self,
+        node: Node,
+        ready: Gate | None = None,
+        *,
+        spared: Gate | None = None,
+        joins: bool = False,
+        unfinished: Collection[str] = (),
+    ) -> None:
         """Take the turn once the others are healthy; ``ready`` then has the machine ready for its change.
 
         A sick control plane, unless it only ``joins``, waits for no other's health, as long as no vote is lost.
+        ``spared`` waits until etcd can spare a control plane, and gives way to one that joins. The machines that an
+        earlier run left ``unfinished`` come next after the sick: their pods may be what a budget misses.
         Raises RolloutStopped after a machine that failed, and NotReady.
         """
-        await self._let_the_sick_go_first(node)
+        await self._let_the_sick_go_first(node, unfinished)
         joins = joins and node.is_controlplane
         await (self._take_to_join(node) if joins else self._take(node))
         try:
-            while not await self._others_are_healthy_first(node, joins=joins):
+            while not await self._others_are_healthy_first(node, spared, joins=joins):
                 self.end(node)
                 await self._take(node)
-            await ready(node)
+            if ready:
+                await ready(node)
         except BaseException:
             self.end(node, failed=True)
             raise
@@ -117,7 +129,7 @@ class Turns:
             if not self._joining:
                 self._one_joins.clear()
 
-    async def _others_are_healthy_first(self, node: Node, *, joins: bool) -> bool:
+    async def _others_are_healthy_first(self, node: Node, spared: Gate | None, *, joins: bool) -> bool:
         """Wait for the others' health; False once another control plane comes to join, which may be what is missing."""
         if not node.is_controlplane:
             await self._worker_may_change(node)
@@ -125,7 +137,13 @@ class Turns:
         if joins:
             await self._control_planes_are_healthy(node)
             return True
-        healthy = asyncio.create_task(self._control_plane_may_change(node))
+
+        async def may_change() -> None:
+            await self._control_plane_may_change(node)
+            if spared:
+                await spared(node)
+
+        healthy = asyncio.create_task(may_change())
         one_joins = asyncio.create_task(self._one_joins.wait())
         try:
             await asyncio.wait((healthy, one_joins), return_when=asyncio.FIRST_COMPLETED)
@@ -136,11 +154,12 @@ class Turns:
             healthy.cancel()
             one_joins.cancel()
 
-    async def _let_the_sick_go_first(self, node: Node) -> None:
+    async def _let_the_sick_go_first(self, node: Node, unfinished: Collection[str]) -> None:
         sick = await self._sick_of(node.machine_type)
         self._came[node.name].set()  # and it queues before anybody who waits for this does
         if node.name not in sick:
-            await asyncio.gather(*(self._comes(name) for name in sick))
+            alike = {name for name in unfinished if self._topology.node(name).machine_type == node.machine_type}
+            await asyncio.gather(*map(self._comes, sick if node.name in alike else sick | alike))
 
     async def _comes(self, name: str) -> None:
         with contextlib.suppress(TimeoutError):

@@ -12,6 +12,7 @@ from provider.membership import Membership
 from provider.node import MachineNode, at_work
 from provider.refused import Refused
 from provider.seat import EtcdSeat
+from provider.spare_vote import spare_vote
 from talosapi import Credentials, TalosError, etcd
 from talosapi.conditions import Unmet, in_maintenance
 from talosapi.errors import CUT_OFF
@@ -40,7 +41,7 @@ async def end(membership: Membership, credentials: Credentials, report: Report) 
     async with at_work(membership.timeout, credentials, report) as (fleet, patience):
         alone = DESTROY in os.environ or await _never_was(membership, credentials)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
-            await _Ending(membership, fleet, patience, alone=alone).run()
+            await _Ending(membership, credentials, fleet, patience, alone=alone).run()
 
 
 async def end_name(membership: Membership, credentials: Credentials, report: Report) -> None:
@@ -60,7 +61,10 @@ async def _never_was(membership: Membership, credentials: Credentials) -> bool:
 class _Ending:
     """Owns the way of one machine. ``alone``: no cluster is left behind that would miss it."""
 
-    def __init__(self, membership: Membership, fleet: Fleet, patience: Patience, *, alone: bool) -> None:
+    def __init__(
+        self, membership: Membership, credentials: Credentials, fleet: Fleet, patience: Patience, *, alone: bool
+    ) -> None:
+        self._credentials = credentials
         self._membership = membership
         self._machine = membership.machine
         self._fleet = fleet
@@ -160,6 +164,7 @@ class _Ending:
             return await self._reset(leaves=True)
         async with self._restored():
             await self._empty(leaves=True)
+            await self._seat.until_it_may_leave()
             await self._seat.be_removed()
         return None
 
@@ -192,17 +197,20 @@ class _Ending:
         await until_met(self._machine, look, self._patience)
 
     async def _reset(self, *, leaves: bool = False) -> None:
-        async with self._restored():
-            await self._came_back()
-            client = await self._fleet.client(self._machine)
-            boot = await client.boot_id()
-            await self._empty(leaves=leaves)
-            if leaves:
-                await self._seat.forfeit_leadership()
-            self._reset_under = boot
-            self._resets += 1
-            await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=self._membership.labels)
-        await self._until("it to begin its reset", lambda state, now: state is not State.RUNS or now != boot)
+        async with contextlib.AsyncExitStack() as held:
+            async with self._restored():
+                await self._came_back()
+                client = await self._fleet.client(self._machine)
+                boot = await client.boot_id()
+                await self._empty(leaves=leaves)
+                if leaves:
+                    await held.enter_async_context(spare_vote(self._machine, self._credentials, self._patience))
+                    await self._seat.until_it_may_leave()
+                    await self._seat.forfeit_leadership()
+                self._reset_under = boot
+                self._resets += 1
+                await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=self._membership.labels)
+            await self._until("it to begin its reset", lambda state, now: state is not State.RUNS or now != boot)
 
     async def _wait(self) -> None:
         await self._until("its reset to end", lambda state, _: state is not State.GOES_DOWN)
@@ -227,8 +235,6 @@ class _Ending:
             await self._seat.until_it_may_leave()
         if not self._alone and await self._node.read() is not None:
             await self._node.empty()
-        if leaves:
-            await self._seat.until_it_may_leave()
 
 
 def _went_away(error: KubernetesError | TalosError) -> bool:

@@ -57,10 +57,14 @@ class GoingDown:
 
     async def reboot(self, boot: str) -> None:
         """Ask for a reboot out of this boot, once the machine can be spared."""
+        await self.forfeit_leadership()
+        await self.asked(Client.reboot, unless=boot)
+
+    async def forfeit_leadership(self) -> None:
+        """Let another member of etcd lead."""
         if self._task.is_control_plane and len(self._task.control_planes) > 1:
             with contextlib.suppress(TalosError):  # a courtesy: without it etcd elects another leader by itself
                 await (await self._fleet.client(self._machine)).forfeit_leadership()
-        await self.asked(Client.reboot, unless=boot)
 
     async def asked(self, call: Callable[[Client], Awaitable[object]], *, unless: str = "") -> None:
         """Make a call until it is answered; ``unless`` that boot is over or about to be: then it was heard."""

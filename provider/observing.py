@@ -61,7 +61,8 @@ class Observer:
                 return Unmet(error.message, error.cure, waiting_for)
             if status.stage is Stage.RUNNING and status.ready:
                 return None
-            return Unmet(_told(status), f"`talosctl -n {self._machine.address} dmesg` says how far it is", waiting_for)
+            cure = f"`talosctl -n {self._machine.address} dmesg` says how far it is; if a new release is at fault,"
+            return Unmet(_told(status), f"{cure} `talosctl rollback` there, then `up --refresh`", waiting_for)
 
         await until_met(self._machine, look, self._patience)
 

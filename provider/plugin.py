@@ -99,7 +99,8 @@ class Plugin(Provider):
 
     async def read(self, request: ReadRequest) -> ReadResponse:
         """Look what is there, with the settings of the last run."""
-        state = plain(request.properties) | plain(request.inputs)
+        outputs = plain(request.properties)
+        state = outputs | plain(request.inputs) | {"outputs": outputs}
         seen = resource_of(request.urn).read(state, self._call(request.urn))
         properties = changed(request.properties, await self._interruptible(seen))
         return ReadResponse(request.resource_id, properties, dict(request.inputs))

@@ -35,19 +35,19 @@ async def release(machine: Machine, credentials: Credentials, *, patience: Patie
             return {"stage": MAINTENANCE} if await in_maintenance(fleet, machine) else {}
 
 
-async def membership(of: Membership, credentials: Credentials, *, patience: Patience = _LOOK) -> dict[str, str]:
-    """Return in which way a membership ended; nothing where it did not, or where that is not known."""
+async def membership(of: Membership, credentials: Credentials, *, patience: Patience = _LOOK) -> dict[str, str] | None:
+    """Return in which way a membership ended; nothing where it did not, None where that is not known."""
     async with patience.fleet(credentials) as fleet:
         try:
             status = await (await fleet.client(of.machine)).machine_status()
         except TalosError:
             if await in_maintenance(fleet, of.machine):
                 return {"stage": MAINTENANCE}
-            return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(of, fleet, patience) else {}
+            return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(of, fleet, patience) else None
         if not of.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
         taken = await EtcdSeat(of, fleet, patience).taken()
-        return {"etcd": REMOVED} if taken is False else {}
+        return None if taken is None else {} if taken else {"etcd": REMOVED}
 
 
 async def _is_foreign(of: Membership, fleet: Fleet, patience: Patience) -> bool:
@@ -59,14 +59,15 @@ async def _is_foreign(of: Membership, fleet: Fleet, patience: Patience) -> bool:
 
 
 async def kubernetes(
-    nodes: Sequence[Mapping[str, Any]], of: Kubernetes, credentials: Credentials
+    nodes: Sequence[Mapping[str, Any]], of: Kubernetes, credentials: Credentials, seen: Sequence[Mapping[str, Any]] = ()
 ) -> list[dict[str, Any]]:
-    """Return the nodes with the images that their machines are configured with."""
+    """Return the nodes with the images that their machines are configured with, or were last ``seen`` with."""
+    last = {each["node"]: each["images"] for each in seen}
     slots = asyncio.Semaphore(_AT_ONCE)
 
     async def one(node: Mapping[str, Any], member: Member) -> dict[str, Any]:
         async with slots:
-            return {**node, "images": await _images(fleet, member)}
+            return {**node, "images": await _images(fleet, member) or last.get(node["node"], member.images)}
 
     async with _LOOK.fleet(credentials) as fleet:
         return list(await asyncio.gather(*map(one, nodes, of.members)))
@@ -76,7 +77,7 @@ async def _images(fleet: Fleet, member: Member) -> Mapping[str, str]:
     try:
         found = images(await (await fleet.client(member.machine)).machine_configuration())
     except TalosError:
-        return member.images
+        return {}
     return {name: found.get(name, "") for name in member.images}
 
 

@@ -10,6 +10,8 @@ from provider.unknown import UNKNOWN
 from versioning import read_version
 from versioning.upgrades import refusal
 
+UNFINISHED = "unfinished"
+"""On record where a refresh saw the marker or the cordon of a run that did not end: an update takes them away."""
 _COMPARED = ("address", "version", "schematic")
 """Which machine it is, and what it is asked for; all else are settings of the way there."""
 
@@ -52,7 +54,7 @@ def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return what differs from what is on record or was seen by a refresh; settings do not count."""
-    return [name for name in _COMPARED if inputs.get(name) not in (state.get(name), UNKNOWN)]
+    return [name for name in (*_COMPARED, UNFINISHED) if inputs.get(name) not in (state.get(name), UNKNOWN)]
 
 
 def is_new(state: Mapping[str, Any]) -> bool:

@@ -75,8 +75,9 @@ class _Rotating:
         for step in Step:
             change, said = partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
             for machine in self._machines.running((*self._planes, *self._workers)):
-                if await self._machines.give(machine, change, said) and place is Place.KUBERNETES:
-                    # One API server at a time; a kubelet is no matter of the others.
+                changed = await self._machines.give(machine, change, said)
+                if place is Place.KUBERNETES and (changed or machine in self._planes):
+                    # One API server at a time, also behind one that a killed run has changed.
                     await self._healthy([] if machine in self._planes else [machine])
             await self._check(step, place, pairs[-1])
 

@@ -148,6 +148,7 @@ class _Upgrade:
         """Use the older call: it installs and reboots, and its answer promises neither."""
         self._check_path(seen)
         async with self._down.spared():
+            await self._down.forfeit_leadership()
             await self._upgrade_out_of(seen.boot)
         await self._down.until_rebooted(seen.boot)
 

@@ -227,11 +227,18 @@ class Client:
             async for _ in self._connection.stream(ImageServiceStub(self._connection.channel).Pull, request, timeout):
                 pass
 
-        await self._repeated(pulled, _CUT)
+        try:
+            await self._repeated(pulled, _CUT)
+        except TalosError as error:
+            if error.code is not Code.UNIMPLEMENTED:
+                raise
+            await self._pull_into(common_pb2.NS_SYSTEM, image, timeout)  # before Talos 1.13
 
     async def pull_component(self, component: Component, image: str, *, timeout: float = 600.0) -> None:
         """Pull the image of a part of Kubernetes; NOT_FOUND where there is none of that name."""
-        namespace = common_pb2.NS_SYSTEM if component is KUBELET else common_pb2.NS_CRI
+        await self._pull_into(common_pb2.NS_SYSTEM if component is KUBELET else common_pb2.NS_CRI, image, timeout)
+
+    async def _pull_into(self, namespace: Any, image: str, timeout: float) -> None:
         request = machine_pb2.ImagePullRequest(namespace=namespace, reference=image)
         ask = partial(self._connection.call, self._machine.ImagePull, [request], timeout)
         self._connection.single((await self._repeated(ask, _CUT)).messages)

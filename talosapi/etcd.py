@@ -106,11 +106,14 @@ async def _view(fleet: Fleet, machine: Machine) -> View:
             return replace(view, up=False, said=said, cure=cure)
         status = await client.etcd_status()
         members = await client.etcd_members(local=True)
+        goes_down = view.has_talos and (await client.machine_status()).stage.ends
     except TalosError as error:
         if await in_maintenance(fleet, machine):
             return replace(view, up=False, said="it is in maintenance mode", answers=False)
         return replace(view, said=error.message, cure=error.cure, answers=error.code not in _SILENT)
     view = replace(view, members=members, member_id=status.member_id, leads=status.leader == status.member_id)
+    if goes_down:  # its etcd is healthy for as long as pods stop, and nothing calls it back
+        return replace(view, said="it is on its way down", cure="wait until it is back; if it hangs, cut its power")
     if service.up and status.leader:
         return replace(view, up=True)
     said = "its etcd knows of no leader" if service.up else "its etcd is not healthy"

@@ -58,6 +58,10 @@ def may(step: Step, name: str, views: Sequence[View], *, accept_loss: bool = Fal
         words += "; no member runs on it, so no vote is lost"
         return Decision(True, words, while_down=down)
     doubts = list(etcd.doubts(besides=name))
+    if step is Step.LEAVES and own and own in etcd.voters and own.up is not True:
+        # It costs no vote, and voters that are silent count as down: or of two that are dead neither could go.
+        silent = {seat.name for seat in etcd.voters if seat.view and not seat.view.answers}
+        doubts = [each for each in doubts if each.unknown not in silent]
     objections = list(_objections(step, own, etcd, accept_loss))
     if not doubts and not objections:
         return Decision(True, words, lacking=lacking)

@@ -101,6 +101,8 @@ ALSO = {
     "cli/kubeadm": {"kubeapi", "versioning"},
     # Stops servers that are machines of a kubeadm cluster.
     "provider/openstack": {"httpx"},
+    # Shares a lock with the program.
+    "provider/spare_vote.py": {"filelock"},
     # Reads what the engine keeps in a bucket.
     "engine/copies.py": {"obstore"},
     # Opens the way to machines behind a gateway.

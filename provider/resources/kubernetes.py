@@ -28,7 +28,8 @@ class KubernetesResource(Resource):
         """Say which images the machines have; one that does not answer keeps what is on record."""
         from provider import refreshing
 
-        return {"nodes": await refreshing.kubernetes(state["nodes"], Kubernetes.of(state), call.credentials)}
+        seen = state["outputs"]["nodes"]
+        return {"nodes": await refreshing.kubernetes(state["nodes"], Kubernetes.of(state), call.credentials, seen)}
 
     async def _bring(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from provider.kubernetes_upgrade import bring

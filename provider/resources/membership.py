@@ -39,7 +39,8 @@ class MembershipResource(Resource):
         """Say whether it waits for a configuration, went back to kubeadm, or was removed from etcd."""
         from provider import refreshing
 
-        return {"stage": None, "etcd": None, **await refreshing.membership(Membership.of(state), call.credentials)}
+        found = await refreshing.membership(Membership.of(state), call.credentials)
+        return {} if found is None else {"stage": None, "etcd": None, **found}
 
     async def delete(self, state: Values, call: Call) -> None:
         """End the membership: pods away, out of etcd, reset, Node deleted; of a renamed machine only the Node."""

@@ -1,5 +1,7 @@
 """The release of a machine as a resource: create and update upgrade it, delete leaves it as it is."""
 
+import asyncio
+
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from provider import release
@@ -13,6 +15,10 @@ class ReleaseResource(Resource):
     """What Talos a machine runs."""
 
     failures = staticmethod(release.failures)
+
+    def __init__(self) -> None:
+        """Ask nobody yet: one list of Nodes serves the refresh of all machines."""
+        self._unfinished: asyncio.Task[frozenset[str] | None] | None = None
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Say what changes, from what is on record or was seen; refuse a step that Talos does not take."""
@@ -32,11 +38,19 @@ class ReleaseResource(Resource):
         return await self._bring(inputs, call, adopt=False)
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say what the machine runs, or that it waits for a configuration."""
+        """Say what the machine runs and whether a run left it half way, or that it waits for a configuration."""
         from provider import refreshing
+        from provider.unfinished import unfinished
 
         found = await refreshing.release(Machine(state["node"], state["address"]), call.credentials)
-        return {"stage": None, **found} if found else {}
+        if "version" not in found:
+            return found
+        if self._unfinished is None:
+            self._unfinished = asyncio.create_task(unfinished(Release.of(state).control_planes, call.credentials))
+        left = await asyncio.shield(self._unfinished)
+        # Where Kubernetes does not say, a machine that has changed is looked at again.
+        half_way = bool(release.changed(state, {**state, **found})) if left is None else state["address"] in left
+        return {"stage": None, release.UNFINISHED: half_way or None, **found}
 
     async def _bring(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from provider.upgrade import bring

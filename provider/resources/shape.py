@@ -61,7 +61,10 @@ class Resource:
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say what is there. What does not answer is unknown, and keeps what is on record."""
+        """Say what is there. What does not answer is unknown, and keeps what is on record.
+
+        Here the inputs of the last run lie over the record, which ``state["outputs"]`` has alone.
+        """
         return {}
 
     async def delete(self, state: Values, call: Call) -> None:

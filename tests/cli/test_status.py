@@ -6,11 +6,13 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
 
 from cli import state
+from cli.errors import CliError
 from cli.final import Prepared
 from talosapi.gen.machine_pb2 import ApplyConfigurationRequest
 from tests.cli.conftest import ROOT
@@ -52,6 +54,15 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
 
 def configuration(lab: Lab, name: str) -> str:
     return lab.configuration(name, "worker" if name == "w1" else "controlplane", vip=True)
+
+
+async def test_it_watches_until_it_is_ended(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
+    shown = Mock(side_effect=[None, None, CliError("enough")])
+    monkeypatch.setattr("cli.status.showing.say_json", shown)
+    since = len(commands.lab.journal.entries)
+    await commands.run("status", "--watch", "--interval", "0", "--output", "json")
+    calls = [(each["machine"], each.get("method")) for each in commands.lab.journal.entries[since:]]
+    assert shown.call_count == calls.count(("w1", "Version")) == 3
 
 
 async def test_of_a_cluster_that_is_well_every_column_is_known(commands: Commands) -> None:

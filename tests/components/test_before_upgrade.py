@@ -1,6 +1,7 @@
 """What comes before the first upgrade of a run, without machines: what they say is answered by the test."""
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -23,6 +24,8 @@ class Machines:
         patch.setattr(before_upgrade, "etcd", self)
         patch.setattr(before_upgrade, "pulled", self.pulled)
         patch.setattr(before_upgrade, "keep_snapshot", self.keep_snapshot)
+        self.half_way: set[str] = set()
+        patch.setattr("provider.unfinished.unfinished", AsyncMock(return_value=self.half_way))
 
     async def pulled(self, topology: Any, *_: Any) -> dict[str, bool]:
         return {node.name: False for node in topology.nodes}
@@ -36,13 +39,13 @@ class Machines:
         self.done.append(f"a snapshot before the {before}")
 
 
-async def upgrade() -> None:
-    topology = stack(rollout={"drain": {"timeout": 0}})
+async def upgrade(drain: int = 0) -> list[str]:
+    topology = stack(rollout={"drain": {"timeout": drain}})
 
     async def credentials() -> Credentials:
         return Credentials(b"", b"", b"")
 
-    await BeforeUpgrade(topology, topology.controlplanes, {}, credentials, Patience()).done()
+    return await BeforeUpgrade(topology, topology.controlplanes, {}, credentials, Patience()).done()
 
 
 async def test_nothing_begins_where_etcd_can_spare_no_control_plane(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,3 +61,14 @@ async def test_it_begins_where_one_may_go_whose_upgrade_may_be_what_the_others_w
     machines = Machines(monkeypatch, PLANES[2])
     await upgrade()
     assert machines.done == ["a snapshot before the upgrade"]
+
+
+async def test_a_budget_that_a_killed_run_has_used_up_does_not_keep_the_next_from_going_on(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    machines, used_up = Machines(monkeypatch, *PLANES), NotReady("it", "budgets", "default/db", "add replicas")
+    monkeypatch.setattr("provider.budgets.wait_until_pods_may_go", AsyncMock(side_effect=used_up))
+    with pytest.raises(NotReady, match="default/db"):
+        await upgrade(drain=5)
+    machines.half_way.add("127.0.10.22")
+    assert await upgrade(drain=5) == ["lab-worker-02"]

@@ -3,6 +3,9 @@
 import asyncio
 import re
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
+from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 from unittest.mock import AsyncMock
@@ -15,6 +18,7 @@ from components import rollout, turns
 from components.record import Applied, Record
 from components.rollout import Rollout
 from components.turns import RolloutStopped
+from provider.spare_vote import spare_vote
 from talosapi import Code, Credentials, NotReady, TalosError, waiting
 from talosapi.conditions import WORKER
 from talosapi.quorum import Decision
@@ -76,7 +80,8 @@ class Health:
 
 
 @pytest.fixture
-async def health(monkeypatch: pytest.MonkeyPatch) -> Health:
+async def health(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Health:
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # all clusters here have one CA, and would share a lock
     found = Health()
     for module in (rollout, turns):
         monkeypatch.setattr(module, "etcd", found)
@@ -110,9 +115,12 @@ class Change:
         await self._before(self._args)
         self.began.set()
 
+    async def end(self) -> None:
+        await self._after(self._args)
+
     async def run(self) -> None:
         await self.begin()
-        await self._after(self._args)
+        await self.end()
 
 
 def changes(topology: Topology, *nodes: str) -> list[Change]:
@@ -310,7 +318,7 @@ UPGRADED, EDIT = APPLIED.replace("v1", "v2"), "    env: {A: b}\n"
 async def test_only_the_name_of_another_installer_passes_without_a_turn(
     health: Health, monkeypatch: pytest.MonkeyPatch, running: object, wanted: str, is_gated: bool
 ) -> None:
-    client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running]))
+    client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running] * 2))
     monkeypatch.setattr("talosapi.fleet.Fleet.client", AsyncMock(return_value=client))
     name, credentials = "lab-controlplane-01", pulumi.Output.from_input(Credentials(b"", b"", b""))
     record = Record({name: Applied(name, "127.0.10.11", APPLIED)})
@@ -318,3 +326,66 @@ async def test_only_the_name_of_another_installer_passes_without_a_turn(
     gates: Any = common.configuration_gates(cast(Any, None))
     await gates.before_update[-1](SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": wanted}))
     assert health.stood_by == ([name] if is_gated else [])
+
+
+NOBODY = Credentials(b"", b"", b"")
+
+
+@pytest.mark.parametrize(("runs", "is_refused"), [("v1.35.1", False), ("v1.35.2", False), ("v1.36.0", True)])
+async def test_an_apply_does_not_take_back_what_somebody_has_upgraded(
+    health: Health, monkeypatch: pytest.MonkeyPatch, runs: str, is_refused: bool
+) -> None:
+    text, name = "machine:\n    kubelet:\n        image: kubelet:{}\n".format, "lab-worker-01"
+    client = SimpleNamespace(machine_configuration=AsyncMock(return_value=text(runs)))
+    monkeypatch.setattr("talosapi.fleet.Fleet.client", AsyncMock(return_value=client))
+    record = Record({name: Applied(name, "127.0.10.21", text("v1.35.1"))})
+    common = Rollout(stack(rollout={"applyMode": "no_reboot"}), {}, pulumi.Output.from_input(NOBODY), record=record)
+    gates: Any = common.configuration_gates(cast(Any, None))
+    change = SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": text("v1.35.2") + EDIT})
+    with pytest.raises(pulumi.RunError, match="has another image of kubelet") if is_refused else nullcontext():
+        await gates.before_update[-1](change)
+
+
+async def test_no_control_plane_leaves_while_the_platform_reboots_another(health: Health) -> None:
+    leaves = partial(spare_vote, stack().controlplanes[1], NOBODY, waiting.Patience(timeout=0.1))
+    (change,) = changes(stack(), "lab-controlplane-01")
+    async with leaves():
+        begun = asyncio.create_task(change.begin())
+        await settle()
+        assert health.asked == []
+    await begun
+    with pytest.raises(NotReady, match="another control plane is about to go down"):
+        async with leaves():
+            pass
+    health.back.set()
+    await change.end()
+    async with leaves():
+        pass
+
+
+def taking_turns() -> turns.Turns:
+    return turns.Turns(stack(), (), AsyncMock(return_value=NOBODY), waiting.Patience(), ())
+
+
+async def test_who_waits_for_a_vote_gives_way_to_the_control_plane_that_brings_it(health: Health) -> None:
+    order, (first, second, _) = taking_turns(), stack().controlplanes
+
+    async def spared(_: object) -> None:
+        await health.back.wait()
+
+    waits = asyncio.create_task(order.begin(first, spared=spared))
+    await settle()
+    await asyncio.wait_for(order.begin(second, joins=True), 60)
+    health.back.set()
+    await order.finish(second)
+    await waits
+
+
+async def test_the_machine_that_a_killed_run_has_emptied_goes_first(health: Health) -> None:
+    order, (other, emptied) = taking_turns(), stack().workers
+    waits = asyncio.create_task(order.begin(other, unfinished=[emptied.name]))
+    await settle()
+    assert not waits.done()
+    await order.begin(emptied, unfinished=[emptied.name])
+    order.end(emptied)
+    await waits

@@ -1,5 +1,6 @@
 """The end of one machine after the other: a worker, control planes alive and dead, whatever cuts it short."""
 
+import asyncio
 from collections.abc import Callable
 from typing import Any
 
@@ -13,6 +14,7 @@ from provider.ending import end, end_name
 from provider.machine import Machine
 from provider.membership import Membership
 from provider.refused import Refused
+from provider.spare_vote import spare_vote
 from talosapi import Client, Code, TalosError
 from talosapi.waiting import Patience
 from tests.lab.machine.lab import Lab, cut_short, until
@@ -115,6 +117,16 @@ async def test_an_end_that_was_cut_short_goes_on_where_the_machine_is(cluster: L
     await ending.go()
     assert len(ending.happened("etcd-left")) == 1
     assert not await ending.has_a_node()
+    await ending.joins_again()
+
+
+async def test_a_control_plane_stays_while_the_program_lets_another_one_reboot(cluster: Lab) -> None:
+    ending = End(cluster, "cp2")
+    async with spare_vote(ending.membership.control_planes[0], cluster.credentials(), Patience()):
+        leaves = asyncio.create_task(ending.go())
+        await until(lambda: any("its turn" in line for line in ending.said), "it to wait")
+        assert ending.order() == []
+    await leaves
     await ending.joins_again()
 
 
@@ -228,7 +240,8 @@ async def test_a_machine_that_only_this_side_cannot_reach_is_not_taken_to_be_gon
         with pytest.raises(Refused, match="Kubernetes says that its Node is ready"):
             await ending.go()
         assert (
-            await refreshing.membership(ending.membership, ending.lab.credentials(), patience=Patience(timeout=6)) == {}
+            await refreshing.membership(ending.membership, ending.lab.credentials(), patience=Patience(timeout=6))
+            is None
         )
     finally:
         cluster.faults.clear("w1", "refuse")

@@ -220,3 +220,5 @@ async def test_what_somebody_made_a_machine_run_is_seen_and_silence_is_not(clust
     assert await refreshing.kubernetes(
         [{"node": "gone", "images": {"kubelet": "k:v1"}}], gone, way.lab.credentials()
     ) == [{"node": "gone", "images": {"kubelet": "k:v1"}}]
+    seen = [{"node": "gone", "images": {"kubelet": "k:by-hand"}}]
+    assert await refreshing.kubernetes([{"node": "gone"}], gone, way.lab.credentials(), seen) == seen

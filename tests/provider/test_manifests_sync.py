@@ -31,6 +31,12 @@ def config_map(name: str, **data: str) -> Json:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
 
 
+def configuration(names: list[str]) -> str:
+    extra = [name for name in names if name.startswith("https://")]
+    inline = [{"name": name, "contents": "a: b"} for name in names if name not in extra]
+    return yaml.safe_dump({"cluster": {"inlineManifests": inline, "extraManifests": extra}})
+
+
 @dataclass
 class ControlPlane:
     """A machine as a client sees it: ``names`` are the manifests of its configuration, ``lists`` what it lists."""
@@ -46,8 +52,7 @@ class ControlPlane:
 
     async def machine_configurations(self) -> dict[str, str]:
         sides = {"v1alpha1": self.names, "persistent": self.names if self.staged is None else self.staged}
-        listed = {side: [{"name": name, "contents": "a: b"} for name in names] for side, names in sides.items()}
-        return {side: yaml.safe_dump({"cluster": {"inlineManifests": each}}) for side, each in listed.items()}
+        return {side: configuration(names) for side, names in sides.items()}
 
     async def manifests(self) -> dict[str, list[Json]]:
         found, self.lists, self.later = self.lists, self.later or self.lists, None
@@ -127,6 +132,15 @@ async def test_a_manifest_that_a_machine_could_not_fetch_is_named_and_nothing_is
     with pytest.raises(Refused, match=r"cp1 \(cp1\): .*last seen: it does not have the manifest old; .* dmesg"):
         await cluster.bring()
     assert there(cluster) == {"old"} and cluster.store.calls == []
+
+
+async def test_an_extra_manifest_under_another_address_changes_and_prunes_its_objects(cluster: Cluster) -> None:
+    for version, names in (("v1", ("extra", "dropped")), ("v2", ("extra",))):
+        url = f"https://m.example/{version}.yaml"
+        listed = {**TALOS_S, f"99-{url}": [config_map(name, a=version) for name in names]}
+        cluster.planes["cp1"] = ControlPlane(listed, [url])
+        await cluster.bring()
+        assert there(cluster) == {*names} and cluster.store.objects[f"{MAPS}/extra"]["data"] == {"a": version}
 
 
 async def test_a_name_that_can_be_a_secret_is_in_no_message(cluster: Cluster) -> None:

@@ -120,3 +120,16 @@ async def test_pods_that_do_not_go_in_time_where_the_stack_file_goes_on(
     monkeypatch.setattr("provider.node.drain", held)
     await ends_well(way)
     assert any("pods are still on it" in line and "going on, as the stack file says" in line for line in way.said)
+
+
+async def test_a_control_plane_that_somebody_else_is_taking_down(cluster: Lab) -> None:
+    """Its etcd is still healthy."""
+    way, other = Way(cluster, "cp1", timeout=4.0), cluster.named("cp3")
+    cluster.faults.set("cp3", "hangs", stage=5)
+    async with Client(other.hardware.address, cluster.credentials()) as client:
+        await client.reboot()
+    with pytest.raises(Refused, match="cp3 is unknown: it is on its way down"):
+        await way.go()
+    assert not way.happened("installed")
+    cluster.faults.clear("cp3")
+    await ends_well(way.again())

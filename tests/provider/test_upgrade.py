@@ -9,14 +9,17 @@ from typing import Any
 import pytest
 
 from lab.machine import Machine as Simulated
-from lab.machine.kubeapi import KubeApi
 from provider import refreshing
 from provider.machine import Machine
 from provider.refused import Refused
 from provider.release import Release, changed
+from provider.resources.release import ReleaseResource
+from provider.resources.shape import Call
 from provider.upgrade import bring
 from talosapi import Client
 from tests.lab.machine.lab import Lab, cut_short, until
+from tests.provider.releases import inputs
+from tests.provider.test_kubernetes import api
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
@@ -77,9 +80,7 @@ class Way:
         return sum(entry["event"] == event and entry["machine"] == self.machine.name for entry in entries)
 
     async def left_on_the_node(self) -> list[str]:
-        api = next(plane.session.kubeapi for plane in map(self.lab.named, PLANES) if plane.session)
-        assert isinstance(api, KubeApi)
-        node = await api.nodes.one(self.machine.name)
+        node = await (await api(self.lab)).nodes.one(self.machine.name)
         assert node
         ours = [key for key in node["metadata"].get("annotations", {}) if key.startswith("talos-stacks.dev/")]
         return [*ours, *(["unschedulable"] if node["spec"].get("unschedulable") else [])]
@@ -144,6 +145,30 @@ async def test_an_installer_that_nobody_listens_to_any_more_is_waited_for_and_no
     await again
     assert (way.happened("installed"), way.happened("reboot")) == (1, 1)
     assert await way.left_on_the_node() == []
+
+
+async def test_a_cordon_of_somebody_elses_stays(cluster: Lab) -> None:
+    way, nodes = Way(cluster, "w1"), (await api(cluster)).nodes
+    await nodes.patch("w1", {"spec": {"unschedulable": True}})
+    await way.go()
+    assert way.machine.version == way.version and await way.left_on_the_node() == ["unschedulable"]
+    await nodes.patch("w1", {"spec": {"unschedulable": None}})
+
+
+async def test_a_refresh_sees_the_cordon_of_a_killed_run_though_the_machine_runs_what_is_wanted(cluster: Lab) -> None:
+    way = Way(cluster, "w1")
+    planes = [{"node": each.name, "address": each.address} for each in way.release.control_planes]
+    wanted = inputs(node="w1", address=way.release.machine.address, controlPlanes=planes)
+    wanted |= {"version": way.version, "schematic": SCHEMATIC}
+
+    async def differs() -> list[str]:
+        return changed({**wanted, **await ReleaseResource().read(wanted, Call(cluster.credentials, print))}, wanted)
+
+    await way.cut_short("reboot")
+    await until(lambda: way.happened("kubelet-joined"), "it to be back")
+    assert await differs() == ["unfinished"]
+    await way.go()
+    assert await differs() == []
 
 
 async def test_a_staged_upgrade_is_installed_by_the_boot(cluster: Lab) -> None:

@@ -83,14 +83,20 @@ def nothing_is_left_behind(living: Rehearsal) -> None:
 
 
 def test_another_minor_version_goes_to_control_planes_one_at_a_time_and_then_to_workers(living: Rehearsal) -> None:
-    """By the call that what runs has: Talos 1.12 installs and reboots in one.
+    """By the call that what runs has: Talos 1.12 installs and reboots in one. The run is killed on the way.
 
     The Kubernetes API answers all the while, but for a call or two that are under way on a control plane that stops.
     """
     before = want(living, "v1.13.10")
     with beside(living, "tests.stack.probing") as probes:
-        living.up()
-    assert probes["asked"] and probes["breaks"] <= 2 * len(CONTROL_PLANES), probes
+        assert kill_when(living, lambda seen: seen.events[before:].count("installed") >= 2)
+        recover(living)
+        living.up("--refresh")
+    entries = living.journal()[before:]
+    first = next(index for index, each in enumerate(entries) if each.get("method") == "Upgrade")
+    assert sorted({each["machine"] for each in entries[:first] if each["event"] == "image-pulled"}) == MACHINES
+    assert {each["machine"] for each in entries if each.get("method") == "EtcdForfeitLeadership"} == {*CONTROL_PLANES}
+    assert probes["asked"] and probes["failed"] == [] and probes["breaks"] <= 2 * len(CONTROL_PLANES), probes
     order = order_of_reboots(living.journal()[before:])
     assert sorted(order[:3]) == CONTROL_PLANES and sorted(order[3:]) == WORKERS
     assert installed(living, before) == each_once("v1.13.10")

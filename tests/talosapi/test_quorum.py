@@ -67,7 +67,8 @@ def model(step: Step, own: Node, state: State, accept: bool) -> bool:
     speakers = [node for node in state if node.says and node.up and node.member != "none"]
     if not speakers or len({node.stale for node in speakers}) > 1 or speakers[0].stale:
         return False
-    if any(node.in_file and not node.says for node in others):
+    is_lost = step is Step.LEAVES and own.member == "voter" and not (own.up and own.says)
+    if any(node.in_file and not node.says and not (is_lost and node.member == "voter") for node in others):
         return False
     if any(node.member != "none" and not (node.in_file and node.member == "voter") for node in others):
         return False
@@ -185,6 +186,13 @@ def journal_of(state: State) -> Iterator[tuple[str, str, dict[str, Any]]]:
 )
 def test_a_refusal_says_who_votes_who_is_up_what_a_majority_is_and_what_would_be_left(state: State, words: str) -> None:
     assert decide(Step.GOES_DOWN, "a", state).words == words
+
+
+def test_one_of_two_dead_members_may_leave_where_the_living_are_a_majority() -> None:
+    dead = [voter(name, up=False, says=False) for name in "de"]
+    assert decide(Step.LEAVES, "d", [*map(voter, "abc"), *dead]).yes
+    assert not decide(Step.LEAVES, "a", [*map(voter, "abc"), *dead]).yes
+    assert not decide(Step.LEAVES, "d", [*map(voter, "ab"), *dead]).yes
 
 
 def test_two_are_told_to_become_three_or_to_say_that_they_are_meant() -> None:
