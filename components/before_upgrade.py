@@ -50,7 +50,9 @@ class BeforeUpgrade:
         planes = [node for node in changing if node.is_controlplane]
         await self._one_may_go_down(planes, credentials)
         half_way = await unfinished([Machine.of(plane) for plane in topology.controlplanes], credentials) or ()
-        if not half_way:  # their pods would use the budgets up; each drain still keeps to them
+        if half_way:  # their pods would use the budgets up
+            pulumi.log.info("an earlier run has left a Node cordoned, so budgets are asked by each drain alone")
+        else:
             await self._pods_may_go([Machine.of(node) for node in changing], credentials)
         if planes:
             await keep_snapshot(topology, topology.controlplanes, credentials, self._patience, before="upgrade")

@@ -11,7 +11,7 @@ from versioning import read_version
 from versioning.upgrades import refusal
 
 UNFINISHED = "unfinished"
-"""On record where a refresh saw the marker or the cordon of a run that did not end: an update takes them away."""
+"""On record where a refresh saw the marker of an upgrade that did not end: an update ends it."""
 _COMPARED = ("address", "version", "schematic")
 """Which machine it is, and what it is asked for; all else are settings of the way there."""
 

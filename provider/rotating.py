@@ -72,6 +72,8 @@ class _Rotating:
     async def run(self, place: Place) -> None:
         """Take the steps one after the other; a step that is done everywhere changes nothing."""
         pairs = self._authorities.talos if place is Place.TALOS else self._authorities.kubernetes
+        for plane in self._machines.running(self._planes):  # who is left out is known before any is waited for
+            await self._machines.give(plane, lambda text: text, "")
         for step in Step:
             change, said = partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
             for machine in self._machines.running((*self._planes, *self._workers)):

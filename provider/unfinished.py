@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from kubeapi import KubernetesError, nodes
 from provider.machine import Machine
+from provider.marker import Marker
 from provider.node import ready_api, state_of
 from talosapi import Credentials, NotReady
 from talosapi.waiting import Patience
@@ -11,8 +12,8 @@ from talosapi.waiting import Patience
 _LOOK = Patience(timeout=10)
 
 
-async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> frozenset[str] | None:
-    """Return their addresses; None where Kubernetes does not say."""
+async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> dict[str, Marker | None] | None:
+    """Return the marker of each by its address; None where Kubernetes does not say."""
     try:
         async with (
             _LOOK.fleet(credentials) as fleet,
@@ -21,4 +22,4 @@ async def unfinished(control_planes: Sequence[Machine], credentials: Credentials
             found = await nodes.nodes(api)
     except (NotReady, KubernetesError):
         return None
-    return frozenset(address for node in found if any(state_of(node)) for address in node.addresses)
+    return {address: state_of(node)[0] for node in found if any(state_of(node)) for address in node.addresses}

@@ -6,6 +6,7 @@ from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from provider import release
 from provider.machine import Machine
+from provider.marker import Marker
 from provider.refused import Refused
 from provider.release import Release
 from provider.resources.shape import Call, Resource, Values, difference
@@ -18,7 +19,7 @@ class ReleaseResource(Resource):
 
     def __init__(self) -> None:
         """Ask nobody yet: one list of Nodes serves the refresh of all machines."""
-        self._unfinished: asyncio.Task[frozenset[str] | None] | None = None
+        self._unfinished: asyncio.Task[dict[str, Marker | None] | None] | None = None
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Say what changes, from what is on record or was seen; refuse a step that Talos does not take."""
@@ -48,8 +49,10 @@ class ReleaseResource(Resource):
         if self._unfinished is None:
             self._unfinished = asyncio.create_task(unfinished(Release.of(state).control_planes, call.credentials))
         left = await asyncio.shield(self._unfinished)
-        # Where Kubernetes does not say, a machine that has changed is looked at again.
-        half_way = bool(release.changed(state, {**state, **found})) if left is None else state["address"] in left
+        if left is None:  # a machine that has changed, or was half way, is looked at again
+            half_way = bool(release.changed(state, {"address": state["address"], **found}))
+        else:  # a cordon alone may be that of a configuration, whose correction must not wait behind this
+            half_way = left.get(state["address"]) is not None
         return {"stage": None, release.UNFINISHED: half_way or None, **found}
 
     async def _bring(self, inputs: Values, call: Call, *, adopt: bool) -> Values:

@@ -125,9 +125,9 @@ async def test_pods_that_do_not_go_in_time_where_the_stack_file_goes_on(
 async def test_a_control_plane_that_somebody_else_is_taking_down(cluster: Lab) -> None:
     """Its etcd is still healthy."""
     way, other = Way(cluster, "cp1", timeout=4.0), cluster.named("cp3")
-    cluster.faults.set("cp3", "hangs", stage=5)
+    cluster.faults.set("cp3", "hangs", stage=8)
     async with Client(other.hardware.address, cluster.credentials()) as client:
-        await client.reboot()
+        await client.upgrade(way.release.image)
     with pytest.raises(Refused, match="cp3 is unknown: it is on its way down"):
         await way.go()
     assert not way.happened("installed")

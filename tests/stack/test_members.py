@@ -152,9 +152,9 @@ def test_a_machine_leaves_in_a_run_that_is_killed_and_another_also_a_dead_one(
 @pytest.mark.exhaustive
 def test_a_worker_that_gets_another_name_runs_on(living: Rehearsal) -> None:
     since = len(living.journal())
-    living.node("lab-worker-02")["name"] = "lab-worker-renamed"
+    living.node("lab-worker-01")["name"] = "lab-worker-renamed"
     living.save()
-    assert "lab-worker-renamed is another name for the machine of lab-worker-02" in notes(living)
+    assert "lab-worker-renamed is another name for the machine of lab-worker-01" in notes(living)
     living.up()
     assert left(living, since) == []
     is_settled(living)
