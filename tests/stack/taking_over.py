@@ -113,7 +113,8 @@ def lost_nothing(rehearsal: Rehearsal, before: Json, address: str) -> None:
     """etcd is the one of before, with every key but the old machines' own, and no invariant was broken."""
     after = keys(rehearsal, address)
     assert after["cluster"] == before["cluster"] and after["revision"] > before["revision"]
-    assert not {*before["keys"]} - {*before["passing"], *after["keys"]}
+    lost = {*before["keys"]} - {*before["passing"], *after["keys"]}
+    assert not lost, lost
     assert rehearsal.journal("violation") == rehearsal.journal("defect") == []
 
 

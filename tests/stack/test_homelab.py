@@ -144,16 +144,6 @@ def test_a_replaced_vm_gets_its_configuration_again(homelab: Rehearsal) -> None:
     assert homelab.steps() == {}
 
 
-@pytest.mark.exhaustive
-def test_a_dead_control_plane_is_replaced_by_one_command(homelab: Rehearsal) -> None:
-    name, since = "talos-controlplane-03", len(homelab.journal())
-    homelab.power(name, "off")
-    where = ("--project", str(homelab.project), "--stack", homelab.stack)
-    homelab.command(sys.executable, "-m", "cli", "replace", name, "--yes", *where)
-    assert [each["machine"] for each in homelab.journal()[since:] if each["event"] == "etcd-voting"] == [name]
-    assert homelab.steps() == {} and homelab.journal("violation") == []
-
-
 def test_control_planes_change_one_at_a_time_and_one_whose_vm_is_replaced_leaves_etcd_before(
     homelab: Rehearsal,
 ) -> None:

@@ -1,5 +1,6 @@
 """The openstack stack on a simulated cloud, under its own addresses and those of IPv6 beside them."""
 
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -51,3 +52,13 @@ def test_a_control_plane_whose_server_is_replaced_leaves_etcd_before(openstack: 
     ends = {"etcd-left", "reset", "deleted", "etcd-voting"}
     assert [each["event"] for each in seen if each["event"] in ends] == ["reset", "etcd-left", "deleted", "etcd-voting"]
     assert openstack.journal("violation") == []
+
+
+@pytest.mark.exhaustive
+def test_a_dead_control_plane_is_replaced_by_one_command(openstack: Rehearsal) -> None:
+    name, since = "openstack-controlplane-03", len(openstack.journal())
+    openstack.power(name, "off")
+    where = ("--project", str(openstack.project), "--stack", openstack.stack)
+    openstack.command(sys.executable, "-m", "cli", "replace", name, "--yes", *where)
+    assert [each["machine"] for each in openstack.journal()[since:] if each["event"] == "etcd-voting"] == [name]
+    assert openstack.steps() == {} and openstack.journal("violation") == []
