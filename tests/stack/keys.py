@@ -17,8 +17,10 @@ from lab.machine.gateway import Gateway, text
 from lab.machine.pki import Authority, Pair, client_context
 from lab.machine.web import Client
 
-PASSING = ("minions", "csinodes", "pods", "leases/kube-node-lease", "masterleases")
+PASSING = ("minions", "csinodes", "leases/kube-node-lease", "masterleases")
 """What goes with the machine that it names."""
+PROCESSES = ("/registry/pods/", "/registry/leases/kube-system/apiserver-")
+"""What runs: each pod is evicted, and the lease that identifies an API server can end with it."""
 
 
 def member_at(folder: Path, address: str) -> Gateway:
@@ -41,7 +43,10 @@ async def look(gateway: Gateway, machines: list[str]) -> dict[str, Any]:
         "cluster": header["cluster_id"],
         "revision": int(header["revision"]),
         "keys": [*values],
-        "passing": [key for key in under(*PASSING) if any(each.encode() in values[key] for each in machines)],
+        "passing": [
+            *(key for key in under(*PASSING) if any(each.encode() in values[key] for each in machines)),
+            *(key for key in values if key.startswith(PROCESSES)),
+        ],
         "plain": [key for key in under("secrets") if not values[key].startswith(b"k8s:enc:secretbox:")],
     }
 
