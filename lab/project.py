@@ -6,6 +6,7 @@ or a patch asks for, gets a value made up for this run and encrypted with the ru
 ``python -m lab.project STACK`` writes the copy again after the stack file changed, and adds its new machines.
 """
 
+import fcntl
 import re
 import secrets
 import sys
@@ -215,8 +216,10 @@ def main(arguments: list[str]) -> int:
         if settings["kubernetes"] and not built(stack.kubernetes):
             # Nothing can be fetched in here.
             raise LabError(f"Kubernetes {stack.kubernetes} is not built yet: `make rehearse STACK={run.stack}` does it")
-        write(stack, run, stack.path.parent)
-        add_machines(stack, run)
+        with (run.folder / "project.lock").open("w") as lock:  # a command may start two engines at once
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            write(stack, run, stack.path.parent)
+            add_machines(stack, run)
     except (LabError, StackError, control.ControlError) as error:
         sys.stderr.write(f"{error}\n")
         return 1

@@ -6,12 +6,16 @@ The preflight is imported where it is needed: every other stack's preview would 
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from findings import Finding, FindingsError, near
 from kubeadm.objects import Object, read_texts
 from machineconfig import plan
 from machineconfig.checks import configuration
 from topology import Topology
+
+if TYPE_CHECKING:
+    from kubeadm.preflight import Cluster
 
 _HOW = "`talos-stacks kubeadm preflight --help` says how it is made"
 _SAVE = "save what `kubectl -n kube-system get configmap kubeadm-config -o yaml` prints"
@@ -30,7 +34,7 @@ def preflight_faults(topology: Topology, folder: Path) -> Iterator[Finding]:
     """Yield what stops the move by the files that a stack file in ``folder`` names, without any cluster."""
     if topology.kubeadm is None:
         return
-    from kubeadm.preflight import CHECKS, Plan, foreseen
+    from kubeadm.preflight import CHECKS, foreseen
 
     for index, waiver in enumerate(topology.kubeadm.waivers):
         if waiver.check not in CHECKS:
@@ -43,9 +47,7 @@ def preflight_faults(topology: Topology, folder: Path) -> Iterator[Finding]:
         yield from error.findings
     try:
         if given := topology.kubeadm.configuration:
-            yield from foreseen(
-                _configuration(folder, given), Plan.of(topology, datetime.now(UTC)), topology.kubeadm.waived
-            )
+            yield from foreseen(_cluster(topology, folder, given), topology.kubeadm.waived)
     except FindingsError as error:
         yield from error.findings
 
@@ -56,9 +58,9 @@ def differences(topology: Topology, folder: Path) -> str:
         return ""
     if topology.kubeadm.configuration is None:
         return f"only `up` sees how kubeadm set the cluster up; for the preview, {_SAVE} as `kubeadm.configuration`"
-    from kubeadm.preflight import Cluster, Plan, settings
+    from kubeadm.preflight import settings
 
-    cluster = Cluster(_configuration(folder, topology.kubeadm.configuration), Plan.of(topology, datetime.now(UTC)))
+    cluster = _cluster(topology, folder, topology.kubeadm.configuration)
     lines = (f"  {line}" for line in settings.transcript(cluster).changed)
     return "\n".join(["with the patches of `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
 
@@ -68,11 +70,11 @@ def not_carried(made: plan.Plan, folder: Path) -> Iterator[Finding]:
     topology, node = made.topology, made.topology.controlplanes[0]
     if topology.kubeadm is None or topology.kubeadm.configuration is None or node.name not in made.patches:
         return
-    from kubeadm.preflight import Cluster, Plan, settings
+    from kubeadm.preflight import settings
 
     given, final = topology.kubeadm.configuration, configuration.made(topology, node, made.patches[node.name])
     try:
-        needed = [*settings.arguments(Cluster(_configuration(folder, given), Plan.of(topology, datetime.now(UTC))))]
+        needed = [*settings.arguments(_cluster(topology, folder, given))]
     except FindingsError:  # among the faults
         return
     for section, name in needed:
@@ -84,12 +86,14 @@ def not_carried(made: plan.Plan, folder: Path) -> Iterator[Finding]:
             )
 
 
-def _configuration(folder: Path, given: str) -> list[Object]:
+def _cluster(topology: Topology, folder: Path, given: str) -> "Cluster":
+    from kubeadm.preflight import Cluster, Plan
+
     found = [each for each in _read(folder, given, "configuration", _SAVE) if each.kind == "ClusterConfiguration"]
     if len(found) != 1:
         message = f"needs one ClusterConfiguration, and has {len(found)}"
         raise FindingsError([Finding.at(("kubeadm", "configuration"), given, message, _SAVE)])
-    return [Object(given, found[0].value)]
+    return Cluster([Object(given, found[0].value)], Plan.of(topology, datetime.now(UTC)))
 
 
 def _read(folder: Path, given: str, key: str, cure: str) -> tuple[Object, ...]:

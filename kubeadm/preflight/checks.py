@@ -1,6 +1,6 @@
 """All checks of a preflight by their ids, in the order in which they are read."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from findings import Finding, Place
@@ -67,16 +67,15 @@ def preflight(objects: Sequence[Object], plan: Plan, waivers: Mapping[str, str],
 
     ``kept`` is where they are, if that is a file. Raises FindingsError where no ClusterConfiguration can be read.
     """
-    cluster = Cluster(objects, plan)
-    found = [
-        replace(problem, finding=replace(problem.finding, check=check))
-        for check, each in CHECKS.items()
-        for problem in each.run(cluster)
-    ]
-    return judged(found, waivers, CHECKS, kept)
+    return judged(_found(Cluster(objects, plan), CHECKS), waivers, CHECKS, kept)
 
 
-def foreseen(configuration: Sequence[Object], plan: Plan, waivers: Mapping[str, str]) -> list[Finding]:
-    """Return what stops a move by the ClusterConfiguration alone, whatever else the cluster has. Raises as above."""
-    stopping = preflight(configuration, plan, waivers, Place()).of(Severity.STOP)
-    return [each for each in stopping if each.check in _FORESEEN]
+def foreseen(cluster: Cluster, waivers: Mapping[str, str]) -> tuple[Finding, ...]:
+    """Return what stops a move by the ClusterConfiguration alone, whatever else the cluster has."""
+    return judged(_found(cluster, _FORESEEN), waivers, CHECKS, Place()).of(Severity.STOP)
+
+
+def _found(cluster: Cluster, checks: Iterable[str]) -> Iterator[Problem]:
+    for check in checks:
+        for problem in CHECKS[check].run(cluster):
+            yield replace(problem, finding=replace(problem.finding, check=check))

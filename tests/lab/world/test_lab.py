@@ -204,6 +204,7 @@ def test_a_machine_added_to_the_stack_file_is_racked_before_the_engine_runs(lab:
     path.write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0
     path.write_text(LOOPBACK + "      - {name: w-2, role: worker, address: 127.0.77.22}\n")
+    assert lab("run", "trial", "--", "sh", "-c", "seq 4 | xargs -P 4 -I N pulumi version").returncode == 0
     assert lab("run", "trial", "--", "pulumi", "preview").returncode == 0
     names = [machine["name"] for machine in control.machines(at=lab.run().socket)]
     assert names == ["cp-1", "w-1", "w-2"]
