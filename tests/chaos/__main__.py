@@ -16,6 +16,7 @@ def main() -> None:
     """Print what happens; a seed that failed belongs in ``test_chaos.py``."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--steps", type=int, default=100)
+    parser.add_argument("--minutes", type=float, default="inf", help="begin no round after so many")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(1_000_000))
     parser.add_argument("--engine", action="store_true", help="run `pulumi up`, which takes ten times as long")
     options = parser.parse_args()
@@ -25,8 +26,8 @@ def main() -> None:
         tempfile.TemporaryDirectory() as folder,
         campaign(cluster(Path(folder)), options.seed, partial(print, flush=True)) as chaos,
     ):
-        chaos.run(options.steps)
-    sys.stdout.write("==> every round ended with nothing left to do and no invariant broken\n")
+        done = chaos.run(options.steps, options.minutes)
+    sys.stdout.write(f"==> {done} steps: every round ended with nothing left to do and no invariant broken\n")
 
 
 if __name__ == "__main__":

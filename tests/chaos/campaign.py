@@ -4,6 +4,8 @@ A round edits the stack file, switches faults on, runs ``up`` and may kill it. W
 invariant may be broken; and when the faults are gone, one ``up`` brings the cluster to where the file wants it.
 """
 
+import math
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from random import Random
@@ -41,10 +43,13 @@ class Campaign:
         self._say = say
         self._seen = 0
 
-    def run(self, steps: int) -> int:
-        """Do that many operations, faults and kills, and end the last round; return how many there were."""
-        done = 0
-        while done < steps:
+    def run(self, steps: int, minutes: float = math.inf) -> int:
+        """Do that many operations, faults and kills, and end the last round; return how many there were.
+
+        No round begins after so many ``minutes``.
+        """
+        done, end = 0, time.monotonic() + 60 * minutes
+        while done < steps and time.monotonic() < end:
             done += self._round()
             broken = self._violations()[self._seen :]
             assert not broken, broken

@@ -1,5 +1,6 @@
 """Two hundred steps of chaos; `make chaos N=1000` does more."""
 
+import re
 import subprocess
 import sys
 from collections.abc import Callable
@@ -19,10 +20,13 @@ SEEDS = (20261223, 20261201, 7)
 """Some to begin with, and every one that ever failed."""
 STEPS = {"swift": 67, "engine": 3, "exhaustive": 300}
 """After how many the last round ends."""
+MINUTES = 7
+"""After how many no round begins, so that chaos in CI ends in about ten, also on a slow computer."""
 
 
 def make_chaos(seed: int) -> "subprocess.CompletedProcess[str]":
     command = [sys.executable, "-m", "tests.chaos", "--steps", str(STEPS["swift"]), "--seed", str(seed)]
+    command += ["--minutes", str(MINUTES)]
     return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False)
 
 
@@ -34,7 +38,7 @@ def test_every_round_ends_with_nothing_left_to_do_and_no_invariant_broken(
     with ThreadPoolExecutor(len(SEEDS)) as clusters:
         for ended in clusters.map(make_chaos, SEEDS):
             assert ended.returncode == 0, ended.stdout + ended.stderr
-    record_property("steps", STEPS["swift"] * len(SEEDS))
+            record_property("steps", re.findall(r"==> (\d+) steps: ", ended.stdout)[0])
 
 
 def test_so_does_every_round_with_the_engine(tmp_path: Path, record_property: Callable[[str, object], None]) -> None:
