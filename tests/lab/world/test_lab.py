@@ -74,7 +74,7 @@ def test_what_is_left_running_inside_ends_with_the_lab(lab: Lab) -> None:
     assert lab("start", "trial").returncode == 0
     command = [sys.executable, "-m", "lab", "--project", str(lab.project), "run", "trial", "--", "sleep", "1000"]
     left = subprocess.Popen(command, cwd=ROOT, env=os.environ | {"LAB_HOME": str(lab.home)})
-    eventually(lambda: any("sleep 1000" in line for line in processes_of(lab.home)), what="the command to start")
+    eventually(lambda: any(line.startswith("sleep ") for line in processes_of(lab.home)), what="it to be inside")
     assert lab("down").returncode == 0
     assert left.wait(timeout=60) == 128 + signal.SIGTERM
 
