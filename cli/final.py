@@ -1,7 +1,7 @@
 """The final configurations of a stack's nodes, made from its files alone, as preview makes them."""
 
 import difflib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -59,7 +59,7 @@ class Prepared:
     def with_secrets(self, state: "State") -> "Prepared":
         """The same with the real secrets; raises CliError where one is missing or does not fit."""
         if faults := tuple(_unfit(self.plan, state)):
-            raise faulty(self.file, faults)
+            raise _faulty(self.file, faults)
         known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
         return replace(self, bundle=state.bundle, values=state.config, known=known)
 
@@ -127,15 +127,20 @@ class Prepared:
 
 def prepare(stack: StackFile, state: "State | None" = None) -> Prepared:
     """Render and check a stack; raises CliError with every fault. Without `state` its secrets are placeholders."""
+    return prepare_by(lambda: make_plan(stack.cluster, patches=stack.patches), stack, state)
+
+
+def prepare_by(planning: Callable[[], Plan], stack: StackFile, state: "State | None") -> Prepared:
+    """The same for who has a plan half made: ``planning`` returns it checked, or raises PlanError."""
     try:
-        plan = make_plan(stack.cluster, patches=stack.patches)
+        plan = planning()
     except PlanError as error:
-        raise faulty(stack, error.lines) from None
+        raise _faulty(stack, error.lines) from None
     prepared = Prepared(stack, plan, placeholder_bundle())
     return prepared.with_secrets(state) if state else prepared
 
 
-def faulty(stack: StackFile, faults: Sequence[str]) -> CliError:
+def _faulty(stack: StackFile, faults: Sequence[str]) -> CliError:
     """Return the error that has every fault of a stack, a line each."""
     noun = "fault" if len(faults) == 1 else "faults"
     return CliError("\n".join([f"{stack.path.name}: {len(faults)} {noun}", *faults]))

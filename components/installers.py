@@ -4,13 +4,11 @@ import asyncio
 from collections.abc import Mapping
 
 from machineconfig import NodeFacts
-from talosapi import Code, Credentials, TalosError
+from talosapi import Credentials, TalosError
 from talosapi.conditions import in_maintenance
+from talosapi.errors import SILENT
 from talosapi.waiting import Patience, label, saying
 from topology import Node, Topology
-
-_AWAY = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
-"""A machine that is away is told later."""
 
 
 class ImageMissing(Exception):  # noqa: N818 - what a person has to mend is the stack file or a registry
@@ -41,8 +39,8 @@ async def pulled(
             async with saying(patience.report, lambda waited: f"{waiting} after {waited:.0f} s"):
                 await client.pull(image, timeout=patience.timeout)
         except TalosError as error:
-            if error.code in _AWAY or await in_maintenance(fleet, node):
-                return ""
+            if error.code in SILENT or await in_maintenance(fleet, node):
+                return ""  # one that is away is told later
             return f"{label(node)}: cannot pull {image}: {error.message}"
         return ""
 

@@ -24,6 +24,7 @@ from machineconfig.impact import Impact, effects_of
 from talosapi import ApplyMode, Code, Credentials, TalosError, etcd
 from talosapi.cluster import wait_cluster
 from talosapi.conditions import Unmet
+from talosapi.errors import SILENT
 from talosapi.quorum import Step
 from talosapi.waiting import Patience, label, saying, until_met, wait_for_answer
 from topology import KubeadmNode, Node, Topology
@@ -312,7 +313,7 @@ class Rollout:
             except TalosError as error:
                 if error.code is Code.INVALID_ARGUMENT:
                     raise
-                if error.code in {Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED}:
+                if error.code in SILENT:
                     return Unmet(error.message, error.cure, "it to say whether the change reboots it")
                 return None  # it was reset, or its configuration is what has to be fixed
             found = [each.place for each in effects if each.impact is Impact.REBOOT]

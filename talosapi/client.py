@@ -14,7 +14,7 @@ from talosapi import answers, tls
 from talosapi.components import KUBELET, Component
 from talosapi.connection import Answer, Connection, Request
 from talosapi.credentials import Credentials
-from talosapi.errors import Code, TalosError
+from talosapi.errors import SILENT, Code, TalosError
 from talosapi.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2
 from talosapi.gen.cosi_grpc import StateStub
 from talosapi.gen.image_grpc import ImageServiceStub
@@ -43,7 +43,6 @@ _SCHEMATIC, _MODULES = "schematic", "modules.dep"
 _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=common_pb2.NS_SYSTEM)
 """Where talosctl keeps installer images too."""
 _CUT = frozenset({Code.UNAVAILABLE})
-_CUT_OR_LATE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 T = TypeVar("T")
 
 
@@ -367,7 +366,7 @@ class Client:
 
         return await self._repeated(collect)
 
-    async def _repeated(self, ask: Callable[[], Awaitable[T]], after: frozenset[Code] = _CUT_OR_LATE) -> T:
+    async def _repeated(self, ask: Callable[[], Awaitable[T]], after: frozenset[Code] = SILENT) -> T:
         for _ in range(self._attempts - 1):
             try:
                 return await ask()

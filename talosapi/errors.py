@@ -8,6 +8,8 @@ from grpclib.const import Status
 
 Code = Status  # gRPC's codes
 
+SILENT = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
+"""Nothing came back from the machine."""
 CUT_OFF = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED})
 """A call that ended so may have been heard, and says nothing of the machine."""
 

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from talosapi import quorum
 from talosapi.conditions import Condition, Unmet, in_maintenance
 from talosapi.credentials import Credentials
-from talosapi.errors import Code, NotReady, TalosError
+from talosapi.errors import SILENT, NotReady, TalosError
 from talosapi.fleet import Fleet, Machine, has_talos
 from talosapi.members import Etcd, View
 from talosapi.quorum import Decision, Step
@@ -16,7 +16,6 @@ from talosapi.results import EtcdMember
 from talosapi.waiting import Patience, label, until_met
 
 DATA = "/var/lib/etcd/member/snap/db"
-_SILENT = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 
 
 @dataclass(frozen=True)
@@ -110,7 +109,7 @@ async def _view(fleet: Fleet, machine: Machine) -> View:
     except TalosError as error:
         if await in_maintenance(fleet, machine):
             return replace(view, up=False, said="it is in maintenance mode", answers=False)
-        return replace(view, said=error.message, cure=error.cure, answers=error.code not in _SILENT)
+        return replace(view, said=error.message, cure=error.cure, answers=error.code not in SILENT)
     view = replace(view, members=members, member_id=status.member_id, leads=status.leader == status.member_id)
     if goes_down:  # its etcd is healthy for as long as pods stop, and nothing calls it back
         return replace(view, said="it is on its way down", cure="wait until it is back; if it hangs, cut its power")

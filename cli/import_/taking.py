@@ -56,9 +56,8 @@ def take_over(options: argparse.Namespace, machines: Sequence[Machine]) -> int:
     found = adopt(machines, options.name, project(options) / "patches")
     left = [each for each in _differences(options.name, found, machines) if each.differs]
     if options.out is not None:
-        if backend.ask(
-            options.out, "whoami"
-        ).returncode:  # a stack file without its secrets would begin another cluster
+        # A stack file without its secrets would begin another cluster.
+        if backend.ask(options.out, "whoami").returncode:
             raise CliError(f"nothing was written: log in to the backend of the state first, with `{called()} login`")
         write(options.name, found.files, options.out, force=options.force)
         _keep(read(options.name, options.out), found)

@@ -6,13 +6,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from cli.errors import CliError
-from cli.final import Prepared, faulty
+from cli.final import Prepared, prepare_by
 from cli.living import Living
 from cli.state import State
 from findings import Finding
-from machineconfig import Plan, PlanError
+from machineconfig import Plan
 from machineconfig.differences import alike
-from machineconfig.placeholder import placeholder_bundle
 from machineconfig.plan import checked_plan
 from machineconfig.schematic import Schematic
 from machinery import ConfigError
@@ -119,11 +118,7 @@ def _finals(found: Living, unchecked: Plan, faults: tuple[Finding, ...]) -> dict
             finals = Prepared(stack, unchecked, known.bundle).with_secrets(known).finals()
             if finals == known.configurations:
                 return finals
-    try:
-        prepared = Prepared(stack, checked_plan(unchecked, faults, stack.patches), placeholder_bundle())
-    except PlanError as error:
-        raise faulty(stack, error.lines) from None
-    return (prepared.with_secrets(known) if known else prepared).finals()
+    return prepare_by(lambda: checked_plan(unchecked, faults, stack.patches), stack, known).finals()
 
 
 def _with_leaving(topology: Topology, recorded: Container[str]) -> Topology:
