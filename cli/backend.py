@@ -14,7 +14,7 @@ from typing import Any
 
 from cli import labs
 from cli.errors import CliError
-from cli.stackfile import StackFile
+from cli.stack import Stack
 from cli.terminal import tell
 from engine import PROJECT, messages
 from engine.tools import PULUMI, ToolError, binary, installed
@@ -43,12 +43,12 @@ _REASONS = (
 """What the engine says, and what to do about it."""
 
 
-def resources(stack: StackFile) -> Resources:
+def resources(stack: Stack) -> Resources:
     """Return what is on record, its secrets encrypted; raises CliError."""
     return _listed(_pulumi(engine(), stack, "stack", "export"))
 
 
-def revealed(stack: StackFile) -> Resources:
+def revealed(stack: Stack) -> Resources:
     """Return what is on record, for its inputs and outputs: their secrets are in clear. Raises CliError."""
     return _listed(_decrypted(stack, "stack", "export", "--show-secrets"))
 
@@ -57,7 +57,7 @@ def _listed(exported: Mapping[str, Any]) -> Resources:
     return (exported.get("deployment") or {}).get("resources") or ()
 
 
-def _decrypted(stack: StackFile, *arguments: str) -> dict[str, Any]:
+def _decrypted(stack: Stack, *arguments: str) -> dict[str, Any]:
     """Any engine that can read a secret reads the same. So only one that fails is started again for its version."""
     first = Path(shutil.which(PULUMI.name) or engine()).resolve()
     try:
@@ -68,7 +68,7 @@ def _decrypted(stack: StackFile, *arguments: str) -> dict[str, Any]:
     return _pulumi(fitting, stack, *arguments)
 
 
-def config(stack: StackFile) -> dict[str, str]:
+def config(stack: Stack) -> dict[str, str]:
     """Every secret of a stack's configuration, by its key; raises CliError."""
     found = _decrypted(stack, "config", "--show-secrets", "--json")
     prefix = f"{PROJECT}:"
@@ -79,17 +79,17 @@ def config(stack: StackFile) -> dict[str, str]:
     }
 
 
-def create(stack: StackFile) -> None:
+def create(stack: Stack) -> None:
     """Make a stack where there is none of its name; raises CliError."""
     _run(engine(), stack, "stack", "select", "--create")
 
 
-def set_secret(stack: StackFile, key: str, value: str) -> None:
+def set_secret(stack: Stack, key: str, value: str) -> None:
     """Put a secret into the configuration of a stack; raises CliError."""
     _run(engine(), stack, "config", "set", "--secret", f"{PROJECT}:{key}", given=value)
 
 
-def set_value(stack: StackFile, path: str, value: int | str) -> None:
+def set_value(stack: Stack, path: str, value: int | str) -> None:
     """Put a value into the topology of a stack, below the cluster; raises CliError."""
     _run(engine(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
 
@@ -102,7 +102,7 @@ def engine() -> Path:
         raise CliError(str(error)) from None
 
 
-def _pulumi(engine: Path, stack: StackFile, *arguments: str) -> dict[str, Any]:
+def _pulumi(engine: Path, stack: Stack, *arguments: str) -> dict[str, Any]:
     said = _run(engine, stack, *arguments)
     try:
         found: dict[str, Any] = json.JSONDecoder().raw_decode(said, said.index("{"))[0]
@@ -135,7 +135,7 @@ def _ended(
     )
 
 
-def _run(engine: Path, stack: StackFile, *arguments: str, given: str = "") -> str:
+def _run(engine: Path, stack: Stack, *arguments: str, given: str = "") -> str:
     try:
         ended = _ended(engine, stack.folder, [*arguments, "--stack", stack.name], given=given, longest=_LONGEST)
     except (OSError, subprocess.TimeoutExpired) as error:

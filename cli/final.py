@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from cli.errors import CliError
 from cli.stackfile import StackFile
 from machineconfig import Patch, Plan, PlanError, make_plan
-from machineconfig.checks import check_all
 from machineconfig.generation import arguments, given
 from machineconfig.model import withheld
 from machineconfig.origins import Origins, origins
@@ -157,6 +156,10 @@ def _unfit(plan: Plan, state: "State") -> Iterator[str]:
         for name, patches in plan.patches.items()
         if any(patch.is_secret for patch in patches)  # the others are checked as they are
     }
+    if not whole:
+        return
+    from machineconfig.checks import check_all  # a look at a cluster mostly goes without
+
     message = "is refused with the real value of a secret; the reason could contain the value, so it is not shown"
     found = check_all(plan.topology, whole, complete=False).found
     patches = [patch for several in plan.patches.values() for patch in several]

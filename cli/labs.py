@@ -4,11 +4,11 @@ import json
 import os
 from pathlib import Path
 
-from cli.stackfile import StackFile
+from cli.stack import Stack
 from engine.processes import command_of
 
 
-def hint(stack: StackFile) -> str:
+def hint(stack: Stack) -> str:
     """What to add to an error about the state of a stack; empty without a lab of it, and inside."""
     if os.environ.get("LAB_STACK") == stack.name or not _is_up(stack):
         return ""
@@ -18,7 +18,7 @@ def hint(stack: StackFile) -> str:
     )
 
 
-def _is_up(stack: StackFile) -> bool:
+def _is_up(stack: Stack) -> bool:
     """Whether a lab noted its process in its folder, and that is still there."""
     home = Path(os.environ.get("LAB_HOME") or stack.folder / ".lab")
     try:

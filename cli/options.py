@@ -4,13 +4,14 @@ import argparse
 import os
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 import engine
-import stackfile
-from cli import projectfile
 from cli.errors import CliError
-from cli.stackfile import StackFile, read
+from cli.stack import Stack
+
+if TYPE_CHECKING:  # what reads files is loaded late: `status` starts the engine before
+    from cli.stackfile import StackFile
 
 EXIT_CODES = "exit codes:\n  0  all is well\n  1  an error, which stderr explains"
 Parsers: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
@@ -92,13 +93,20 @@ def project(options: argparse.Namespace) -> Path:
 
     Raises CliError where it is none, or its Pulumi.yaml is broken.
     """
+    from cli import projectfile
+
+    found = _checkout(options)
+    projectfile.check(found)
+    return found.resolve()
+
+
+def _checkout(options: argparse.Namespace) -> Path:
     if options.project is not None and not engine.is_project(options.project):
         raise CliError(f"{options.project} is not a checkout of talos-stacks: it needs Pulumi.yaml and patches/")
     found = options.project or _nearest()
     if not engine.is_project(found):
         raise CliError(f"there is no project in {Path.cwd()} or above it: `talos-stacks new` makes one")
-    projectfile.check(found)
-    return Path(found.resolve())
+    return Path(found)
 
 
 def _nearest() -> Path:
@@ -108,8 +116,10 @@ def _nearest() -> Path:
         raise CliError("the folder that you are in is gone: change to another one") from None
 
 
-def selected(options: argparse.Namespace, *, clusters: bool = True) -> tuple[StackFile, ...]:
+def selected(options: argparse.Namespace, *, clusters: bool = True) -> tuple["StackFile", ...]:
     """The stack that --stack names, or all of them, where ``clusters`` those that have one."""
+    from cli.stackfile import read
+
     folder = project(options)
     files = (read(name, folder) for name in names(options))
     return tuple(file for file in files if options.stack or file.has_cluster or not clusters)
@@ -117,6 +127,8 @@ def selected(options: argparse.Namespace, *, clusters: bool = True) -> tuple[Sta
 
 def names(options: argparse.Namespace) -> tuple[str, ...]:
     """The name that --stack gives, or those of all stacks."""
+    import stackfile
+
     if options.stack:
         return (options.stack,)
     folder = project(options)
@@ -126,6 +138,14 @@ def names(options: argparse.Namespace) -> tuple[str, ...]:
     return found
 
 
-def one(options: argparse.Namespace) -> StackFile:
+def named(options: argparse.Namespace) -> Stack:
     """The stack that --stack names, else PULUMI_STACK, else `lab`."""
-    return read(options.stack or os.environ.get("PULUMI_STACK") or "lab", project(options))
+    name = options.stack or os.environ.get("PULUMI_STACK") or "lab"
+    return Stack(name, _checkout(options).resolve() / f"Pulumi.{name}.yaml")
+
+
+def one(options: argparse.Namespace) -> "StackFile":
+    """The same, read."""
+    from cli.stackfile import read
+
+    return read(named(options).name, project(options))

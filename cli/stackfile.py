@@ -12,6 +12,7 @@ from typing import Any
 import findings
 import stackfile
 from cli.errors import CliError
+from cli.stack import Stack
 from engine import PROJECT
 from findings import Finding, mark
 from stackfile import KEYS, PARTS
@@ -21,11 +22,9 @@ REHEARSED = "TALOS_STACKS_COPIES"
 
 
 @dataclass(frozen=True)
-class StackFile:
+class StackFile(Stack):
     """One stack file. `config` has the project's keys without its name; encrypted values in it are marks."""
 
-    name: str
-    path: Path
     config: Mapping[str, Any] = field(repr=False)
     faults: tuple[Finding, ...] = ()
     """Values of the cluster and the foundation that the engine takes for something else than is written."""
@@ -51,11 +50,6 @@ class StackFile:
         if not self.has_cluster:
             raise CliError(f"{self.path.name} has a foundation and no cluster: name the stack of a cluster")
         return self.config["cluster"]
-
-    @property
-    def folder(self) -> Path:
-        """The checkout."""
-        return self.path.parent
 
     @property
     def patches(self) -> Path:

@@ -66,7 +66,7 @@ class NodeFacts:
         """The settings of the place it is in: the zone's, and what that leaves out as the network has it."""
         return self.topology.site_of(self.node)
 
-    @property
+    @cached_property
     def link(self) -> Link | None:
         """The bond, VLAN or single port that holds the node's address; None where the platform alone addresses it."""
         name = self.topology.interface_of(self.node)

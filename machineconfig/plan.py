@@ -5,7 +5,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from findings import Finding, FindingsError
-from machineconfig.checks import check_all
 from machineconfig.manifests import manifest_patches
 from machineconfig.model import Patch
 from machineconfig.render import render_what_can_be
@@ -73,6 +72,8 @@ def make_plan(raw_cluster: object, *, patches: Path) -> Plan:
 
 def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Plan:
     """Check what `unchecked_plan` has returned; raises PlanError with every fault."""
+    from machineconfig.checks import check_all  # a look at a cluster mostly goes without
+
     topology = plan.topology
     checked = check_all(topology, plan.patches, complete=not findings)
     plan = replace(plan, warned=(*checked.warnings, *unread_data(topology, patches)))

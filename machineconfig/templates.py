@@ -93,7 +93,7 @@ def _fault(error: Exception, line: int | None, source: str) -> TemplateFaultErro
 def _compile(source: str, name: str) -> Template:
     environment = _environment()
     code = environment.compile(source, name, name)
-    return Template.from_code(environment, code, environment.make_globals(None))
+    return Template.from_code(environment, code, environment.globals)
 
 
 @lru_cache(maxsize=1)
@@ -101,6 +101,7 @@ def _environment() -> Sandbox:
     return Sandbox(extensions=[_LineNumbers], trim_blocks=True, lstrip_blocks=True, keep_trailing_newline=True)
 
 
+@lru_cache(maxsize=128)  # most templates come out alike for most nodes
 def _without_numbers(numbered: str) -> tuple[str, tuple[int, ...]]:
     text, lines, last = [], [], 1
     for line in numbered.split("\n"):

@@ -4,7 +4,7 @@ import argparse
 from concurrent.futures import ThreadPoolExecutor
 
 from cli import backend
-from cli.options import Parsers, command, one, output_option, stack_option, talosconfig_option
+from cli.options import Parsers, command, named, one, output_option, stack_option, talosconfig_option
 
 _ABOUT = """Asks every machine of a stack at once, its etcd and its Kubernetes API, and shows what they say now: nothing
 comes from the state but what was applied last. A machine that does not answer is unknown, never gone. What `up` would
@@ -35,9 +35,11 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Look once, or until somebody ends it."""
-    stack = one(options)
+    stack = named(options)
+    if not stack.path.is_file():  # that is said before any engine is looked for
+        stack = one(options)
     with ThreadPoolExecutor() as beside:
         recorded = None if options.talosconfig else beside.submit(backend.revealed, stack)
         from cli.status.showing import show  # it loads and renders while the engine decrypts the state
 
-        return show(options, stack, recorded)
+        return show(options, one(options), recorded)
