@@ -109,6 +109,8 @@ class Journal:
         return value
 
     def _clean(self, text: str) -> str:
+        if len(text) < _SHORTEST:
+            return text
         for secret in self._secrets:
             if secret in text:
                 text = text.replace(secret, REDACTED)

@@ -6,6 +6,7 @@
 
 import asyncio
 import contextlib
+import gc
 import os
 import signal
 import socket
@@ -129,6 +130,7 @@ def main(arguments: list[str]) -> int:
     run = Run(arguments[0])
     settings = run.settings()
     os.umask(0o077)
+    gc.set_threshold(50_000)  # all machines stand still while Python looks for cycles
     try:
         stack = read(run.stack, Path(settings["root"]))
         if settings["sealed"]:

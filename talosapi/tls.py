@@ -7,6 +7,7 @@ over ``ssl``. A private key is never left on a disk.
 import os
 import ssl
 import tempfile
+from asyncio.sslproto import SSLProtocol
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,6 +16,8 @@ from talosapi.errors import CredentialsError
 
 _TALOS_HEADER = b"ED25519 PRIVATE KEY-----"
 _OPENSSL_HEADER = b"PRIVATE KEY-----"
+# asyncio takes 256 KiB for each connection, and as much again for each read. A record of TLS has 16 at most.
+SSLProtocol.max_size = 32 * 1024
 
 
 def loadable_key(key: bytes) -> bytes:

@@ -7,6 +7,7 @@ What must go together is checked by the rules alone.
 import ast
 import inspect
 import itertools
+from functools import cache
 from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
@@ -44,6 +45,7 @@ class _Described(GenerateJsonSchema):
         return found
 
 
+@cache
 def _docstrings(model: type[Model]) -> dict[str, str]:
     """Return the docstrings of a class's own attributes; one that `shape_of` makes has none."""
     try:

@@ -151,8 +151,7 @@ class _Connection:
 
 def _send(connection: h11.Connection, writer: asyncio.StreamWriter, head: _Head, body: bytes) -> None:
     """Write one whole message."""
-    for event in (head, h11.Data(data=body), h11.EndOfMessage()):
-        writer.write(connection.send(event) or b"")
+    writer.write(b"".join(connection.send(event) or b"" for event in (head, h11.Data(data=body), h11.EndOfMessage())))
 
 
 async def _receive(connection: h11.Connection, reader: asyncio.StreamReader) -> tuple[_Head | None, bytes]:

@@ -8,6 +8,8 @@ import os
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
+from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +26,7 @@ from lab.machine import Hardware, Machine, MachineWorld
 from lab.machine.dispatch import METHODS
 from lab.machine.pki import Pair, client_context
 from lab.tools import ETCD, ETCDUTL
-from machinery import GenerateArgs, client_certificate, generate_configuration, generate_secrets
+from machinery import GenerateArgs, KeyPair, client_certificate, generate_configuration, generate_secrets
 from talosapi import Credentials
 from talosapi.connection import NoDetails
 from talosapi.gen.machine_pb2 import ApplyConfigurationRequest, ApplyConfigurationResponse, BootstrapRequest
@@ -86,6 +88,12 @@ class HeldClock(Clock):
             self._goes.set()
 
 
+@cache
+def _service_account() -> KeyPair:
+    """One for all labs: it alone differs between contracts, and takes longer to make than most tests to run."""
+    return generate_secrets("v1.13").k8s_service_account
+
+
 class Lab:
     """A world with its own addresses on the loopback."""
 
@@ -97,7 +105,7 @@ class Lab:
         self.world = MachineWorld(self.clock, self.journal, self.faults, program, directory / "machines")
         if program.is_absolute():
             self.world.etcdutl = binary(ETCDUTL)
-        self.secrets = generate_secrets("v1.13")
+        self.secrets = replace(generate_secrets("v1.6"), k8s_service_account=_service_account())
         self.vip = f"{self.network}.5"
 
     async def machine(self, name: str, octet: int, **hardware: Any) -> Machine:
