@@ -22,7 +22,8 @@ async def refuse_gone_back(
     """
     machines = [Machine.of(each) for each in planes]
     try:
-        async with _LOOK.fleet(credentials) as fleet, ready_api(fleet, machines, machines[0], _LOOK) as client:
+        async with _LOOK.fleet(credentials) as fleet:
+            client = await ready_api(fleet, machines, machines[0], _LOOK)
             there = [each for each in await nodes.nodes(client) if each.is_foreign]
     except (NotReady, KubernetesError):
         return

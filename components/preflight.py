@@ -35,7 +35,8 @@ async def passed(
     What was noted is not asked again. Raises ``pulumi.RunError`` with everything that was found, NotReady and
     KubernetesError.
     """
-    async with patience.fleet(credentials) as fleet, ready_api(fleet, planes, planes[-1], patience) as client:
+    async with patience.fleet(credentials) as fleet:
+        client = await ready_api(fleet, planes, planes[-1], patience)
         if NOTE in ((await client.get(_CLUSTER))["metadata"].get("annotations") or {}):
             yield
             return

@@ -83,9 +83,9 @@ async def cordon(client: Client, name: str, owner: str) -> None:
     await client.merge(f"{_NODES}/{name}", patch)
 
 
-async def uncordon(client: Client, name: str, owner: str) -> None:
-    """Let pods come again, and forget who cordoned it. A Node that is gone needs nothing."""
-    patch = {"metadata": {"annotations": {owner: None}}, "spec": {"unschedulable": None}}
+async def uncordon(client: Client, name: str, *noted: str) -> None:
+    """Let pods come again, and take annotations away, such as who cordoned it. A Node that is gone needs nothing."""
+    patch = {"metadata": {"annotations": dict.fromkeys(noted)}, "spec": {"unschedulable": None}}
     with unless_not_found():
         await client.merge(f"{_NODES}/{name}", patch)
 

@@ -21,8 +21,8 @@ async def wait_until_pods_may_go(
 
     async def look() -> Unmet | None:
         try:
-            async with ready_api(fleet, control_planes, first, patience) as client:
-                found = await budgets.used_up(client, addresses)
+            client = await ready_api(fleet, control_planes, first, patience)
+            found = await budgets.used_up(client, addresses)
         except KubernetesError as error:
             return Unmet(str(error), _CURE, "disruption budgets to be known")
         if not found:

@@ -81,8 +81,8 @@ class Checks:
 
     async def _of_kubernetes(self, configurations: Mapping[str, str]) -> list[str]:
         """Whether every Node is there, ready and not cordoned, and no API that goes is still asked for."""
-        async with ready_api(self._fleet, self._planes, self._planes[0], self._patience) as api:
-            there = list(await nodes.nodes(api))
+        api = await ready_api(self._fleet, self._planes, self._planes[0], self._patience)
+        there = list(await nodes.nodes(api))
         found = []
         for member in self._members:
             machine = member.machine

@@ -57,8 +57,8 @@ class Gates:
         """Look at all of them: a change of one restarts others, and so does a kubelet that restarts."""
         machine = member.machine
         cure = f"`talosctl -n {machine.address} containers -k` and the logs of what is missing say why"
-        async with ready_api(self._fleet, self._machines, machine, self._patience) as api:
-            found = await static_pods(api, _APPS, machine.address)
+        api = await ready_api(self._fleet, self._machines, machine, self._patience)
+        found = await static_pods(api, _APPS, machine.address)
         client = await self._fleet.client(machine)
         for component in STATIC_PODS:
             running = await client.component(component)
@@ -71,8 +71,8 @@ class Gates:
             return unmet
         machine, version = member.machine, _version(image)
         cure = f"`kubectl describe node {machine.name}` and `talosctl -n {machine.address} logs kubelet` say why"
-        async with ready_api(self._fleet, self._machines, machine, self._patience) as api:
-            node = await nodes.node_at(api, machine.address, machine.name)
+        api = await ready_api(self._fleet, self._machines, machine, self._patience)
+        node = await nodes.node_at(api, machine.address, machine.name)
         if node is None:
             return Unmet("Kubernetes has no Node of it", cure)
         if version and node.kubelet != version:

@@ -71,8 +71,8 @@ class _Sync:
 
         async def look() -> Unmet | None:
             try:
-                async with ready_api(self._fleet, planes, planes[-1], self._patience) as api:
-                    missing = await work(api)
+                api = await ready_api(self._fleet, planes, planes[-1], self._patience)
+                missing = await work(api)
             except KubernetesError as error:
                 missing = str(error) if error.status is None else why(error)
             return Unmet(missing, "`kubectl describe` says more; `up` again goes on", waiting_for) if missing else None

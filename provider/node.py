@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager
 
 from kubeapi import Client, DrainError, KubernetesError, drain, nodes
 from kubeapi.nodes import Node
@@ -34,15 +33,12 @@ class MachineNode:
 
     async def read(self, patience: Patience | None = None) -> Node | None:
         """Return the Node as it is, None where the machine has none."""
-        machine = self._task.machine
-        async with self._api(patience or self._patience) as client:
-            return await nodes.node_at(client, machine.address, machine.name)
+        return await self._found(await self._api(patience))
 
     async def note(self, marker: Marker) -> None:
         """Write how far the installation is."""
-        name = (await self._there()).name
-        async with self._api(self._patience) as client:
-            await nodes.annotate(client, name, {ANNOTATION: marker.text})
+        client, node = await self._there()
+        await nodes.annotate(client, node.name, {ANNOTATION: marker.text})
 
     async def empty(self) -> None:
         """Cordon and drain, within the budgets; `restored` is around it.
@@ -72,54 +68,55 @@ class MachineNode:
             raise
 
     async def _drained(self) -> None:
-        node = await self._there()
-        async with self._api(self._patience) as client:
-            if not node.unschedulable:
-                await nodes.cordon(client, node.name, CORDON)
-            if self._task.drain_timeout:
-                await drain(client, node.name, timeout=self._task.drain_timeout, report=self._patience.report)
+        client, node = await self._there()
+        if not node.unschedulable:
+            await nodes.cordon(client, node.name, CORDON)
+        if self._task.drain_timeout:
+            await drain(client, node.name, timeout=self._task.drain_timeout, report=self._patience.report)
 
     async def finish(self) -> None:
         """Forget the installation, and let pods come again where it was this provider that let none come."""
-        node = await self._there()
-        async with self._api(self._patience) as client:
-            if CORDON in node.annotations:
-                await nodes.uncordon(client, node.name, CORDON)
-            if ANNOTATION in node.annotations:
-                await nodes.annotate(client, node.name, {ANNOTATION: None})
+        client, node = await self._there()
+        if CORDON in node.annotations:
+            await nodes.uncordon(client, node.name, CORDON, ANNOTATION)
+        elif ANNOTATION in node.annotations:
+            await nodes.annotate(client, node.name, {ANNOTATION: None})
 
     async def release_cordon(self, patience: Patience | None = None) -> None:
         """Let pods come again where it was this provider that let none come."""
-        node = await self.read(patience)
+        client = await self._api(patience)
+        node = await self._found(client)
         if node and CORDON in node.annotations:
-            async with self._api(patience or self._patience) as client:
-                await nodes.uncordon(client, node.name, CORDON)
+            await nodes.uncordon(client, node.name, CORDON)
 
     async def delete(self) -> None:
         """Delete it; the machine is gone, and registers another one when it joins again."""
-        if node := await self.read():
-            async with self._api(self._patience) as client:
-                await nodes.delete(client, node.name)
+        client = await self._api()
+        if node := await self._found(client):
+            await nodes.delete(client, node.name)
 
     async def delete_former(self) -> None:
         """Delete the Node of the name that is on record, where the machine has one of another name by now."""
-        machine = self._task.machine
-        async with self._api(self._patience) as client:
-            names = {node.name for node in await nodes.nodes(client) if machine.address in node.addresses}
-            if machine.name in names and len(names) > 1:
-                await nodes.delete(client, machine.name)
+        machine, client = self._task.machine, await self._api()
+        names = {node.name for node in await nodes.nodes(client) if machine.address in node.addresses}
+        if machine.name in names and len(names) > 1:
+            await nodes.delete(client, machine.name)
 
-    async def _there(self) -> Node:
-        node = await self.read()
+    async def _found(self, client: Client) -> Node | None:
+        return await nodes.node_at(client, self._task.machine.address, self._task.machine.name)
+
+    async def _there(self) -> tuple[Client, Node]:
+        client = await self._api()
+        node = await self._found(client)
         if node is None:
             name = self._task.machine.name
             raise Refused(
                 f"{name}: Kubernetes has no Node of it, so its pods cannot be moved away; see `kubectl get nodes`"
             )
-        return node
+        return client, node
 
-    def _api(self, patience: Patience) -> AbstractAsyncContextManager[Client]:
-        return ready_api(self._fleet, self._task.control_planes, self._task.machine, patience)
+    async def _api(self, patience: Patience | None = None) -> Client:
+        return await ready_api(self._fleet, self._task.control_planes, self._task.machine, patience or self._patience)
 
 
 @contextlib.asynccontextmanager
@@ -133,42 +130,34 @@ async def at_work(timeout: float, credentials: Credentials, report: Report) -> A
         raise Refused(str(error)) from None
 
 
-@contextlib.asynccontextmanager
-async def ready_api(
-    fleet: Fleet, control_planes: Sequence[Machine], machine: Machine, patience: Patience
-) -> AsyncIterator[Client]:
+async def ready_api(fleet: Fleet, control_planes: Sequence[Machine], machine: Machine, patience: Patience) -> Client:
     """Wait for a control plane whose Kubernetes API is ready; the machine itself comes last, as it goes down."""
-    async with contextlib.AsyncExitStack() as stack:
-        found: list[Client] = []
-        within = min(_LONGEST, patience.timeout / (len(control_planes) + 1))  # so that each has its turn
+    within = min(_LONGEST, patience.timeout / (len(control_planes) + 1))  # so that each has its turn
 
-        async def look() -> Unmet | None:
-            planes = sorted(control_planes, key=lambda plane: plane == machine)
-            seen = [await _ready(fleet, plane, stack, found, within) for plane in planes if not found]
-            return None if found else Unmet("; ".join(filter(None, seen)), _CURE, _API)
+    async def look() -> Client | Unmet:
+        seen = []
+        for plane in sorted(control_planes, key=lambda plane: plane == machine):
+            found = await _ready(fleet, plane, within)
+            if not isinstance(found, str):
+                return found
+            seen.append(found)
+        return Unmet("; ".join(seen), _CURE, _API)
 
-        await until_met(machine, look, patience)
-        yield found[0]
+    return await until_met(machine, look, patience)
 
 
-async def _ready(
-    fleet: Fleet, plane: Machine, stack: contextlib.AsyncExitStack, found: list[Client], within: float
-) -> str:
-    """Add a client of a control plane's API where that is ready within so many seconds; return why not."""
+async def _ready(fleet: Fleet, plane: Machine, within: float) -> Client | str:
+    """Return the client of a control plane's API where that is ready within so many seconds, or why it is not."""
     try:
         async with asyncio.timeout(within):
-            context = await fleet.kubernetes_context(plane)
-            client = Client(fleet.kubernetes_url(plane), context)
-            await stack.enter_async_context(client)
-            if not await client.ready():
-                return f"{plane.name} answers, and is not ready"
+            way = fleet.kubernetes_url(plane), await fleet.kubernetes_context(plane)
+            client = await fleet.kept(way, lambda: Client(*way))
+            return client if await client.ready() else f"{plane.name} answers, and is not ready"
     except TimeoutError:
         return f"{plane.name} does not answer"
     except (TalosError, CredentialsError, KubernetesError) as error:
         fleet.forget_kubernetes(plane)
         return str(error)
-    found.append(client)
-    return ""
 
 
 def state_of(node: Node | None) -> tuple[Marker | None, bool]:

@@ -89,13 +89,13 @@ async def manifests(of: Manifests, credentials: Credentials) -> dict[str, Any]:
             found = await listing(of, fleet, _LOOK)
             drift = dict.fromkeys(found.staged, STAGED)
             if found.manifests:
-                async with ready_api(fleet, planes, planes[-1], _LOOK) as api:
-                    applying = Applying(api, inventoried=found.prunes, dry_run=True)
-                    wanted = await applying.wanted(found.manifests)
-                    outcome = await applying.run(wanted)
-                    drift |= {str(each): how for each, how in (outcome.changed | outcome.refused).items()}
-                    if found.prunes:
-                        drift |= dict.fromkeys(map(str, await Pruning(api, applying.objects, wanted).look()), UNLISTED)
+                api = await ready_api(fleet, planes, planes[-1], _LOOK)
+                applying = Applying(api, inventoried=found.prunes, dry_run=True)
+                wanted = await applying.wanted(found.manifests)
+                outcome = await applying.run(wanted)
+                drift |= {str(each): how for each, how in (outcome.changed | outcome.refused).items()}
+                if found.prunes:
+                    drift |= dict.fromkeys(map(str, await Pruning(api, applying.objects, wanted).look()), UNLISTED)
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return {}
     return {"drift": drift or None}

@@ -35,8 +35,8 @@ async def rotate_token(
     async def ask(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
         async def look() -> Unmet | None:
             try:
-                async with ready_api(machines.newest, there, there[-1], patience) as api:
-                    await work(api)
+                api = await ready_api(machines.newest, there, there[-1], patience)
+                await work(api)
             except KubernetesError as error:
                 said = str(error) if error.status is None else why(error)
                 return Unmet(said, "`talosctl health` says what is missing; `up` again goes on", waiting_for)

@@ -15,10 +15,8 @@ _LOOK = Patience(timeout=10)
 async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> dict[str, Marker | None] | None:
     """Return the marker of each by its address; None where Kubernetes does not say."""
     try:
-        async with (
-            _LOOK.fleet(credentials) as fleet,
-            ready_api(fleet, control_planes, control_planes[-1], _LOOK) as api,
-        ):
+        async with _LOOK.fleet(credentials) as fleet:
+            api = await ready_api(fleet, control_planes, control_planes[-1], _LOOK)
             found = await nodes.nodes(api)
     except (NotReady, KubernetesError):
         return None

@@ -25,7 +25,7 @@ async def bring(release: Release, credentials: Credentials, report: Report, *, a
     but not beside a Talos that is on its disk: such a machine joins with what it has. Raises Refused.
     """
     async with at_work(release.timeout, credentials, report) as (fleet, patience):
-        return await _Upgrade(release, credentials, fleet, patience, adopt=adopt).run()
+        return await _Upgrade(release, credentials, fleet, patience.over(fleet), adopt=adopt).run()
 
 
 class _Upgrade:

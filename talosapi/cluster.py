@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 
 from talosapi import etcd
-from talosapi.conditions import WORKER, Condition, Unmet, control_plane
+from talosapi.conditions import WORKER, Condition, Unmet, control_plane, first_unmet
 from talosapi.credentials import Credentials
 from talosapi.fleet import Fleet, Machine
 from talosapi.members import Etcd, Reason, Seat, stranger
-from talosapi.waiting import Patience, until_met, wait
+from talosapi.waiting import Patience, all_of, until_met, wait
 
 
 async def wait_cluster(
@@ -41,9 +41,12 @@ async def wait_others(
 
     A member that is none of the control planes, nor ``leaving``, holds everybody up: it counts for the majority.
     """
-    others = await _other_members(machine, planes, leaving, credentials, patience)
-    wanted = [(plane, control_plane([peer for peer in others if peer is not plane])) for plane in others]
-    await wait(wanted, credentials, patience=patience)
+    async with patience.fleet(credentials) as fleet:
+        others, settled = await _other_members(machine, planes, leaving, fleet, patience)
+        if settled and not any(await all_of(first_unmet(fleet, plane, control_plane()) for plane in others)):
+            return  # without asking each again about each
+        wanted = [(plane, control_plane([peer for peer in others if peer is not plane])) for plane in others]
+        await wait(wanted, credentials, patience=patience.over(fleet))
 
 
 async def wait_to_join(
@@ -92,31 +95,31 @@ async def wait_member(
 
     Raises NotReady.
     """
-    others = await _other_members(machine, planes, leaving, credentials, patience)
+    async with patience.fleet(credentials) as fleet:
+        others, _ = await _other_members(machine, planes, leaving, fleet, patience)
     await wait([(machine, control_plane(others))], credentials, patience=patience)
 
 
 async def _other_members(
-    machine: Machine,
-    planes: Sequence[Machine],
-    leaving: Sequence[Machine],
-    credentials: Credentials,
-    patience: Patience,
-) -> list[Machine]:
-    """Return the other control planes that are members, as those that answer have them."""
+    machine: Machine, planes: Sequence[Machine], leaving: Sequence[Machine], fleet: Fleet, patience: Patience
+) -> tuple[list[Machine], bool]:
+    """Return the other control planes that are members, as those that answer have them.
+
+    With them, whether that is settled: all are up and have the same list, in which all vote.
+    """
     others = [plane for plane in planes if plane.name != machine.name]
-    joined: list[str] = []
 
-    async def look(fleet: Fleet) -> Unmet | None:
+    async def look() -> Etcd | Unmet:
         members = Etcd.of(await etcd.views(fleet, (*planes, *leaving)))
-        joined[:] = [seat.view.name for seat in members.seats if seat.view and seat.view.has_talos]
         reasons = [stranger(seat, members) for seat in members.strangers] if members.seats else [*members.doubts()]
-        return _unmet("the etcd members to be control planes of the stack", reasons)
+        return _unmet("the etcd members to be control planes of the stack", reasons) or members
 
-    if others:
-        async with patience.fleet(credentials) as fleet:
-            await until_met(others[0], lambda: look(fleet), patience)
-    return [plane for plane in others if plane.name in joined]
+    if not others:
+        return [], True
+    members = await until_met(others[0], look, patience)
+    joined = {seat.view.name for seat in members.seats if seat.view and seat.view.has_talos}
+    settled = all(map(_votes, members.seats)) and not any(members.of_the_lists())
+    return [plane for plane in others if plane.name in joined], settled
 
 
 def _unmet(waiting_for: str, reasons: Sequence[Reason]) -> Unmet | None:

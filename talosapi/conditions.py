@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
+from http import HTTPStatus
 
 from talosapi import clocks, kubernetes
 from talosapi.errors import Code, CredentialsError, TalosError
@@ -167,6 +168,8 @@ async def _kubernetes_ready(fleet: Fleet, machine: Machine) -> Unmet | None:
         return Unmet(str(error), cure)
     if answer.ready:
         return None
+    if answer.status == HTTPStatus.UNAUTHORIZED:
+        fleet.forget_kubernetes(machine)
     failing = f", failing: {', '.join(answer.failing)}" if answer.failing else ""
     return Unmet(f"it answers with status {answer.status}{failing}", cure)
 

@@ -1,17 +1,19 @@
 """The machines that are asked while something is waited for: one connection to each."""
 
 import ssl
-from collections.abc import Callable
-from contextlib import AsyncExitStack
+from collections.abc import Callable, Hashable
+from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
 from types import TracebackType
-from typing import Protocol, Self
+from typing import Any, Protocol, Self, TypeVar
 
 from talosapi import client, kubernetes, ways
 from talosapi.client import Client
 from talosapi.credentials import Credentials
 from talosapi.stacked_etcd import StackedEtcd
+
+T = TypeVar("T")
 
 
 class Machine(Protocol):
@@ -51,7 +53,7 @@ class Fleet:
         self.call_timeout = call_timeout
         self._attempts = attempts
         self._credentials = credentials
-        self._clients: dict[tuple[str, str], Client] = {}
+        self._clients: dict[Hashable, Any] = {}
         self._kubernetes: dict[str, ssl.SSLContext] = {}
         self._stack = AsyncExitStack()
 
@@ -62,7 +64,8 @@ class Fleet:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Close every connection."""
+        """Close every connection. Entered again, it makes new ones, and still has its identities in Kubernetes."""
+        self._clients.clear()
         await self._stack.aclose()
 
     @property
@@ -76,7 +79,7 @@ class Fleet:
         if has_talos(machine):
             return await self._client(machine, self._credentials)
         made = partial(StackedEtcd, address, self._credentials, port=self.ports.talos, name=machine.name)
-        return await self._kept((address, "kubeadm"), partial(made, timeout=self.call_timeout))
+        return await self.kept((address, "kubeadm"), partial(made, timeout=self.call_timeout))
 
     async def anonymous(self, machine: Machine) -> Client:
         """Return a client without credentials, which only a machine in maintenance mode answers."""
@@ -86,12 +89,14 @@ class Fleet:
         address = str(machine.address)
         made = partial(Client, address, credentials, port=self.ports.talos, name=machine.name)
         key = (address, "known" if credentials else "anonymous")
-        return await self._kept(key, partial(made, timeout=self.call_timeout, attempts=self._attempts))
+        return await self.kept(key, partial(made, timeout=self.call_timeout, attempts=self._attempts))
 
-    async def _kept(self, key: tuple[str, str], made: Callable[[], Client]) -> Client:
+    async def kept(self, key: Hashable, made: Callable[[], AbstractAsyncContextManager[T]]) -> T:
+        """Return the client of a key: made when it is first asked for, and closed with the fleet."""
         if key not in self._clients:
             self._clients[key] = await self._stack.enter_async_context(made())
-        return self._clients[key]
+        found: T = self._clients[key]
+        return found
 
     async def kubernetes_context(self, machine: Machine) -> ssl.SSLContext:
         """Return the TLS context for the machine's Kubernetes API, from its own kubeconfig; raises TalosError."""

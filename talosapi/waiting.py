@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from talosapi.conditions import ANSWERS, Condition, Unmet, first_unmet, in_maintenance
@@ -50,9 +50,19 @@ class Patience:
     pace: Pace = field(default_factory=Pace)
     ports: Ports = field(default_factory=Ports)
     report: Report = field(default=lambda _: None)
+    lent: Fleet | None = None
 
-    def fleet(self, credentials: Credentials) -> Fleet:
+    def over(self, fleet: Fleet) -> "Patience":
+        """Return the same for waits that follow each other over open connections, with the credentials of these.
+
+        Never across a change of a configuration: a connection outlives a firewall or a CA that lets no new one in.
+        """
+        return replace(self, lent=fleet)
+
+    def fleet(self, credentials: Credentials) -> contextlib.AbstractAsyncContextManager[Fleet]:
         """Return the connections for one wait."""
+        if self.lent:
+            return contextlib.nullcontext(self.lent)
         call_timeout = min(self.call_timeout, self.timeout / (self.attempts + 1))
         return Fleet(credentials, ports=self.ports, call_timeout=call_timeout, attempts=self.attempts)
 

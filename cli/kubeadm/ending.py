@@ -44,9 +44,9 @@ async def look(found: Living) -> Seen:
         members = Etcd.of(await etcd.views(fleet, planes))
         machines = [Machine(plane.name, str(plane.address)) for plane in planes]
         try:
-            async with ready_api(fleet, machines, machines[-1], _LOOK) as api:
-                lists = {path: await _listed(api, path) for path in (*KINDS, PROXY)}
-                namespace = await api.get(NAMESPACE)
+            api = await ready_api(fleet, machines, machines[-1], _LOOK)
+            lists = {path: await _listed(api, path) for path in (*KINDS, PROXY)}
+            namespace = await api.get(NAMESPACE)
         except KubernetesError as error:
             raise CliError(str(error)) from None
     return _seen(found, members, lists, namespace)
@@ -90,7 +90,8 @@ async def end(found: Living, seen: Seen) -> list[str]:
     planes = [Machine(plane.name, str(plane.address)) for plane in found.topology.controlplanes]
     patience = found.patience
     said = []
-    async with patience.fleet(found.credentials) as fleet, ready_api(fleet, planes, planes[-1], patience) as api:
+    async with patience.fleet(found.credentials) as fleet:
+        api = await ready_api(fleet, planes, planes[-1], patience)
         try:
             for each in seen.leftovers.removable:
                 await _delete(api, each.path, each.uid)

@@ -172,8 +172,8 @@ class Up:
             for differences in await asyncio.gather(*(self._differences(fleet, node) for node in self._topology.nodes)):
                 found += differences
             planes = [Machine.of(plane) for plane in self._planes]
-            async with ready_api(fleet, planes, planes[0], Patience(timeout=30)) as api:
-                there = {node.name: marks(node) for node in await nodes.nodes(api)}
+            api = await ready_api(fleet, planes, planes[0], Patience(timeout=30))
+            there = {node.name: marks(node) for node in await nodes.nodes(api)}
         found += [f"the Node {name}: {left}" for name, left in there.items() if left]
         found += [f"there is a Node {name} too much or too few" for name in there.keys() ^ self._texts.keys()]
         assert not found, "\n".join(found)

@@ -1,9 +1,7 @@
 """`talos-stacks kubeadm finish`: what is left is said with what ends it, and ended, and nothing else is."""
 
 import argparse
-import contextlib
 import json
-from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -57,10 +55,8 @@ def cluster(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     configurations = dict.fromkeys(PLANES, WITHOUT)
     found = Cluster(store, State(bundle, fleet.credentials, {}, configurations=configurations), [*PLANES], fleet)
 
-    @contextlib.asynccontextmanager
-    async def api(*_: object) -> AsyncIterator[Client]:
-        async with store.client() as client:
-            yield client
+    async def api(*_: object) -> Client:
+        return store.client()
 
     async def views(*_: object) -> list[View]:
         members = tuple(EtcdMember(n, name, (), (), False) for n, name in enumerate(found.members, 1))

@@ -1,8 +1,6 @@
 """No machine of a kubeadm cluster gives way before a clean preflight of the living cluster, and it is asked once."""
 
-import contextlib
 import re
-from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -31,10 +29,8 @@ def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """kube-system of a realistic cluster, which answers."""
     found: dict[str, Any] = {"metadata": {"name": "kube-system"}}
 
-    @contextlib.asynccontextmanager
-    async def ready_api(*_: object) -> AsyncIterator[Client]:
-        async with golden.living(found) as client:
-            yield client
+    async def ready_api(*_: object) -> Client:
+        return golden.living(found)
 
     async def certificates(_: object) -> dict[str, str]:
         return {}

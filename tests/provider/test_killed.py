@@ -61,7 +61,7 @@ async def killed(way: Goes, after: int) -> bool:
 
 @pytest.mark.parametrize(
     ("name", "staged", "first", "least"),
-    [("w1", False, 1, 7), ("cp2", False, 5, 8), ("w1", True, 1, 5)],
+    [("w1", False, 1, 7), ("cp2", False, 5, 8), ("w1", True, 1, 4)],
     ids=["worker", "the rest of it on a control plane", "staged"],
 )
 async def test_after_every_step_the_next_run_ends_well_with_one_installation(

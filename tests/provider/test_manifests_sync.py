@@ -1,7 +1,5 @@
 """The whole way of a cluster to its manifests: from what machines list to what is deleted, and what never is."""
 
-import contextlib
-from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
@@ -85,10 +83,8 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     store.put(NOTES, "ConfigMap", data={"default_old__ConfigMap": ""})
     found = Cluster(store, {"cp1": ControlPlane({**TALOS_S, "99-own": [config_map("own", a="b")]}, ["own"])})
 
-    @contextlib.asynccontextmanager
-    async def api(*_: object) -> AsyncIterator[Client]:
-        async with store.client() as client:
-            yield client
+    async def api(*_: object) -> Client:
+        return store.client()
 
     async def client(fleet: Fleet, machine: Machine) -> ControlPlane:
         return found.planes[machine.name]

@@ -5,9 +5,11 @@ import contextlib
 import itertools
 from dataclasses import replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
+import kubeapi
 from lab.machine import Machine as Simulated
 from provider import refreshing
 from provider.machine import Machine
@@ -97,6 +99,12 @@ async def test_a_machine_is_installed_once_rebooted_once_and_left_as_it_was(clus
         "version": way.version,
         "schematic": SCHEMATIC,
     }
+
+
+async def test_the_whole_way_takes_one_client_of_kubernetes(cluster: Lab) -> None:
+    with patch("provider.node.Client", wraps=kubeapi.Client) as made:
+        await Way(cluster, "w1", "cp1").go()
+    assert made.call_count == 1
 
 
 async def test_what_somebody_made_it_run_is_seen_as_a_difference(cluster: Lab) -> None:

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
@@ -29,6 +31,38 @@ async def test_a_member_that_is_down_stops_the_change_of_another() -> None:
             await joined.wait_others(
                 cluster.machines[0], cluster.machines, cluster.credentials, patience=patience(cluster, pace=ONE_LOOK)
             )
+
+
+async def test_a_fleet_keeps_its_identity_in_kubernetes_between_waits_until_that_is_refused() -> None:
+    async with machines.cluster(2) as cluster:
+        one, other = cluster.machines
+        how = patience(cluster, pace=ONE_LOOK)
+        kept = how.fleet(cluster.credentials)
+
+        async def identities() -> int:
+            async with kept as fleet:
+                await joined.wait_others(one, cluster.machines, cluster.credentials, patience=how.over(fleet))
+            return other.calls.count("Kubeconfig")
+
+        assert [await identities(), await identities()] == [1, 1]
+        other.readyz = 401
+        with pytest.raises(NotReady, match="status 401"):
+            await identities()
+        other.readyz = 200
+        assert await identities() > 1
+
+
+async def test_a_member_that_dies_while_another_is_waited_for_stops_the_change() -> None:
+    async with machines.cluster() as cluster:
+        changing, late, dying = cluster.machines
+        late.readyz = 500
+
+        def meanwhile(_: str) -> None:
+            late.readyz, dying.before = 200, down
+
+        how = replace(patience(cluster), timeout=3, report=meanwhile)
+        with pytest.raises(NotReady, match="cp-3 does not say who the members are"):
+            await joined.wait_others(changing, cluster.machines, cluster.credentials, patience=how)
 
 
 async def test_without_anybody_who_knows_the_members_nothing_is_said() -> None:
