@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from lab.journal import Entry
-from lab.machine.durations import UPGRADE
+from lab.machine.durations import PULL, UPGRADE
 
 _UP = ("etcd-up", "etcd-voting", "apiserver-up", "kubelet-joined")
 """After the last of these the cluster has all that its gate asks for."""
@@ -42,19 +42,17 @@ def chain(entries: Sequence[Entry], speed: float) -> Chain:
 
 
 def upgrading(entries: Sequence[Entry], speed: float) -> float:
-    """Return the real seconds in which any machine was at work on its upgrade: installing, rebooting, joining again.
+    """Return the real seconds of the longest chain of machines of which each began when the one before was back.
 
-    What machines do at the same time counts once.
+    Each counts from the start of its installer until it has joined again. Before them all pull their image, at once.
     """
-    spans = []
+    chains: list[tuple[float, float]] = []  # when each ends, and how long it is
     for machine, installed in sorted(_first(entries, "installed").items(), key=lambda each: each[1]):
         up = [entry["at"] for entry in entries if entry["machine"] == machine and entry["event"] in ("running", *_UP)]
-        spans.append((installed - UPGRADE, max(up)))
-    busy, end = 0.0, 0.0
-    for begin, over in spans:
-        busy += max(0.0, over - max(begin, end))
-        end = max(end, over)
-    return busy / speed
+        begin, end = installed - UPGRADE, max(up)
+        before = max((length for over, length in chains if over <= begin), default=PULL)
+        chains.append((end, before + end - begin))
+    return max(length for _, length in chains) / speed
 
 
 def _first(entries: Iterable[Entry], event: str) -> dict[str, float]:

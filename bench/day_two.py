@@ -28,11 +28,15 @@ _PACE = 10.0
 
 @dataclass(frozen=True)
 class Upgrade:
-    """How long an upgrade took, and how much of it some machine was at work on it, both in seconds."""
+    """How long an upgrade took, and the longest chain of its machines' waits, both in seconds.
+
+    ``speed`` is how many times as fast as real ones its machines were.
+    """
 
     nodes: int
     wall: float
     machines: float
+    speed: float
 
     @property
     def ratio(self) -> float:
@@ -58,7 +62,8 @@ def upgrade(nodes: int) -> Upgrade:
         before = len(read(stage.run.journal))
         took = stage.up()
         entries = read(stage.run.journal)[before:]
-        return Upgrade(nodes, took.wall, upgrading(entries, float(stage.run.settings()["speed"])))
+        speed = float(stage.run.settings()["speed"])
+        return Upgrade(nodes, took.wall, upgrading(entries, speed), speed)
 
 
 def look(nodes: int, rounds: int) -> Look:

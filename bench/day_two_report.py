@@ -30,8 +30,8 @@ def section(upgrade: "Upgrade", look: "Look", load: float, cores: int) -> str:
         ("", "took", "goal"),
         ("---", "---", "---"),
         (
-            f"upgrade of {upgrade.nodes} nodes to another Talos",
-            f"{upgrade.wall:.1f} s, **{upgrade.ratio:.2f}** times the {upgrade.machines:.1f} s of its machines",
+            f"upgrade of {upgrade.nodes} nodes to another Talos, machines at {upgrade.speed:g} times their speed",
+            f"{upgrade.wall:.1f} s, **{upgrade.ratio:.2f}** times the {upgrade.machines:.1f} s of its chain",
             "at most 1.3 times",
         ),
         (f"`talos-stacks status` of {look.nodes} nodes", f"**{look.wall:.1f} s**", "3 s"),

@@ -73,7 +73,7 @@ def test_the_goals_are_judged_by_what_was_measured() -> None:
     assert list(goals([measured(5, new=1, living=1, up=1)])) == []
 
 
-def test_an_upgrade_is_held_against_the_time_in_which_any_machine_was_at_work() -> None:
+def test_an_upgrade_is_held_against_the_longest_chain_of_machines_that_followed_each_other() -> None:
     events = [
         ("a", "installed", 40.0),  # after 30 s of installing
         ("a", "reboot", 41.0),
@@ -85,16 +85,16 @@ def test_an_upgrade_is_held_against_the_time_in_which_any_machine_was_at_work() 
         ("c", "kubelet-joined", 160.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
-    assert upgrading(entries, speed=10.0) == 8.0 + 6.0
+    assert upgrading(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the pull, a and c"
 
 
 def test_figures_of_a_busy_machine_say_so_and_replace_those_before(tmp_path: Path) -> None:
-    upgrade, look = Upgrade(50, 120.0, 100.0), Look(200, 2.5)
+    upgrade, look = Upgrade(50, 120.0, 100.0, 20), Look(200, 2.5)
     assert "load average 3.0.\n" in section(upgrade, look, 3.0, 2)
     assert "load average 9.0, which is **too busy to judge the goals by**.\n" in section(upgrade, look, 9.0, 2)
     document = tmp_path / "benchmarks.md"
     document.write_text("# Benchmarks\n\nWhat a person wrote.\n")
     write(upgrade, look, document)
-    write(Upgrade(50, 110.0, 100.0), look, document)
+    write(Upgrade(50, 110.0, 100.0, 20), look, document)
     text = document.read_text()
     assert text.startswith("# Benchmarks\n\nWhat a person wrote.\n") and "**1.20**" not in text and "**1.10**" in text
