@@ -32,6 +32,7 @@ class BeforeUpgrade:
         self._credentials = credentials
         self._patience = patience
         self._done: asyncio.Task[list[str]] | None = None
+        self._half_way: asyncio.Task[list[str]] | None = None
 
     async def done(self) -> list[str]:
         """Return the nodes that an earlier run left half way. Raises ImageMissing, NotReady and SnapshotError."""
@@ -39,9 +40,20 @@ class BeforeUpgrade:
             self._done = asyncio.create_task(self._do())
         return await asyncio.shield(self._done)
 
-    async def _do(self) -> list[str]:
+    async def half_way(self) -> list[str]:
+        """Return the same nodes, and do nothing else."""
+        if self._half_way is None:
+            self._half_way = asyncio.create_task(self._look())
+        return await asyncio.shield(self._half_way)
+
+    async def _look(self) -> list[str]:
         from provider.unfinished import unfinished  # a preview asks no machine
 
+        planes = [Machine.of(plane) for plane in self._topology.controlplanes]
+        found = await unfinished(planes, await self._credentials()) or ()
+        return [node.name for node in (*self._topology.nodes, *self._topology.retiring) if str(node.address) in found]
+
+    async def _do(self) -> list[str]:
         topology, credentials = self._topology, await self._credentials()
         runs_it = await pulled(topology, self._schematics, credentials, self._patience)
         changing = [node for node in topology.nodes if runs_it.get(node.name) is False]
@@ -49,14 +61,14 @@ class BeforeUpgrade:
             return []
         planes = [node for node in changing if node.is_controlplane]
         await self._one_may_go_down(planes, credentials)
-        half_way = await unfinished([Machine.of(plane) for plane in topology.controlplanes], credentials) or ()
+        half_way = await self.half_way()
         if half_way:  # their pods would use the budgets up
             pulumi.log.info("an earlier run has left a Node cordoned, so budgets are asked by each drain alone")
         else:
             await self._pods_may_go([Machine.of(node) for node in changing], credentials)
         if planes:
             await keep_snapshot(topology, topology.controlplanes, credentials, self._patience, before="upgrade")
-        return [node.name for node in topology.nodes if str(node.address) in half_way]
+        return half_way
 
     async def _one_may_go_down(self, planes: Sequence[Node], credentials: Credentials) -> None:
         """Wait until etcd can spare one of them; the others are asked in their turn. Raises NotReady."""

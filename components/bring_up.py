@@ -120,17 +120,14 @@ class BringUp(pulumi.ComponentResource):
 
     def _brought_up(self) -> tuple[dict[str, machine.ConfigurationApply], list[pulumi.Resource]]:
         """Register releases, Kubernetes and applies of a cluster that is Talos's; return applies and Kubernetes."""
-        order = self._order = Order(self._args.rollout, self._record, self._args.configurations)
-        planes, workers = self._args.topology.controlplanes, self._args.topology.workers
-        releases = self._releases(planes)
-        of_planes = list(releases.values())
-        releases |= self._releases(workers)
+        order = self._order = Order(self._args.plan, self._args.rollout, self._record, self._args.configurations)
+        nodes = (*self._args.topology.controlplanes, *self._args.topology.workers)
+        releases = self._releases(nodes)
         if self._record.lives:
             kubernetes = self._kubernetes(after=releases.values())
             order.kubernetes_is(kubernetes)
-        applied = {node.name: self._apply(node, releases) for node in planes}
-        order.control_planes_are(releases=of_planes, applied=applied.values())
-        applied |= {node.name: self._apply(node, releases) for node in workers}
+        applied = {node.name: self._apply(node, releases) for node in nodes}
+        order.resources_are(releases=releases, applied=applied)
         if not self._record.lives:
             kubernetes = self._kubernetes(after=applied.values())
         return applied, [kubernetes]

@@ -1,7 +1,7 @@
 """What is registered after what in a living cluster: releases of Talos, then Kubernetes, then configurations.
 
-Control planes come before workers each time. All of it waits here and not in a hook: a waiting hook holds one of the
-engine's workers, which others need.
+Control planes come before workers each time, and sick workers before healthy ones. All of it waits here and not only in
+a hook: a waiting hook holds one of the engine's few steps at a time (`--parallel`), which others need.
 """
 
 import asyncio
@@ -9,29 +9,35 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 
 import pulumi
 
-from components.record import Record, kubernetes_images
+from components.record import Record, Running, kubernetes_images
 from components.rollout import Rollout
+from machineconfig import Plan
 from topology import Node
 
 Dependencies = pulumi.Input[Sequence[pulumi.Resource]]
+ByNode = Mapping[str, pulumi.Resource]
 
 
 class Order:
     """Owns what the changes of one run depend on. A preview waits for nothing."""
 
-    def __init__(self, rollout: Rollout, record: Record, configurations: Mapping[str, pulumi.Output[str]]) -> None:
+    def __init__(
+        self, plan: Plan, rollout: Rollout, record: Record, configurations: Mapping[str, pulumi.Output[str]]
+    ) -> None:
         """Know nothing of the resources yet."""
+        self._plan = plan
         self._rollout = rollout
         self._record = record
         self._configurations = configurations
-        self._releases: list[pulumi.Resource] = []
-        self._applied: list[pulumi.Resource] = []
+        self._releases: ByNode = {}
+        self._places = asyncio.Semaphore(2 * plan.topology.rollout.workers_at_once)
+        self._applied: ByNode = {}
         self._kubernetes: pulumi.Resource | None = None
         self._moving: asyncio.Task[bool] | None = None
 
-    def control_planes_are(self, *, releases: Iterable[pulumi.Resource], applied: Iterable[pulumi.Resource]) -> None:
+    def resources_are(self, *, releases: ByNode, applied: ByNode) -> None:
         """Name what workers of a living cluster wait for."""
-        self._releases, self._applied = list(releases), list(applied)
+        self._releases, self._applied = releases, applied
 
     def kubernetes_is(self, kubernetes: pulumi.Resource) -> None:
         """Name what the configurations of a living cluster wait for, where it changes."""
@@ -42,7 +48,9 @@ class Order:
 
         async def dependencies() -> Sequence[pulumi.Resource]:
             if not node.is_controlplane and await self._rollout.living():
-                await _made(self._releases if await self._moves() else self._applied)
+                last = self._releases if await self._moves() else self._applied
+                await self._control_planes_have(last)
+                await self._queue_for_upgrade(node, earlier, until=last[node.name])
             return list(earlier)
 
         return self._waiting(dependencies, earlier)
@@ -56,10 +64,32 @@ class Order:
 
         async def dependencies() -> Sequence[pulumi.Resource]:
             if not node.is_controlplane and await self._rollout.living():
-                await _made(self._applied)
+                await self._control_planes_have(self._applied)
+                await self._queue_for_change(node, earlier)
             return [*earlier, self._kubernetes] if self._kubernetes and await self._moves() else list(earlier)
 
         return self._waiting(dependencies, earlier)
+
+    async def _control_planes_have(self, resources: ByNode) -> None:
+        await _made(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)
+
+    async def _queue_for_upgrade(self, node: Node, earlier: Sequence[pulumi.Resource], until: pulumi.Resource) -> None:
+        """Give the engine two batches at most: it takes steps as they come, and would leave all applies to the end."""
+        running = self._record.releases.get(node.name)
+        if running and running != Running.wanted(self._plan, node):
+            await _made(earlier)
+            await self._rollout.let_the_sick_go_first(node, upgrade=True)
+            if self._places.locked() and not await self._rollout.is_configured(node):
+                return  # a machine that was replaced only joins, and the pods of those before it may need that
+            await self._places.acquire()
+            over = asyncio.gather(until.urn.future(), return_exceptions=True)
+            over.add_done_callback(lambda _: self._places.release())
+
+    async def _queue_for_change(self, node: Node, earlier: Sequence[pulumi.Resource]) -> None:
+        applied, text = self._record.nodes.get(node.name), await self._configurations[node.name].future() or ""
+        if applied and applied.text != text and not applied.differs_by_installer_only(text):
+            await _made(earlier)
+            await self._rollout.let_the_sick_go_first(node, upgrade=False)
 
     @staticmethod
     def _waiting(

@@ -9,10 +9,12 @@ from typing import Any
 
 import pulumi
 
+from machineconfig import Plan
 from machinery import Configuration, parse_configuration
 from machinery.secrets import encoded
 from provider.departure import BACK
 from provider.rotated_secrets import KINDS
+from topology import Node
 
 SECRET = "4dabf18193072939515e22adb298388d"  # noqa: S105 - the key that marks a secret in a state
 TAKEN_OVER = "kubeadm"
@@ -110,6 +112,11 @@ class Running:
 
     version: str
     schematic: str
+
+    @classmethod
+    def wanted(cls, plan: Plan, node: Node) -> "Running":
+        """Take what the stack file asks of a node."""
+        return cls(str(plan.topology.talos_of(node)), plan.schematics[node.name].id)
 
 
 @dataclass

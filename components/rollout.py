@@ -23,7 +23,7 @@ from machineconfig import NodeFacts
 from machineconfig.impact import Impact, effects_of
 from talosapi import ApplyMode, Code, Credentials, TalosError, etcd
 from talosapi.cluster import wait_cluster
-from talosapi.conditions import Unmet
+from talosapi.conditions import ANSWERS, Unmet
 from talosapi.errors import SILENT
 from talosapi.quorum import Step
 from talosapi.waiting import Patience, label, saying, until_met, wait_for_answer
@@ -67,6 +67,7 @@ class Rollout:
         self._before_taking_over = BeforeTakingOver(
             topology, self._planes, self._credentials, self._patience, record.departures
         )
+        self._upgrades_began = False
         self._votes: dict[str, AsyncExitStack] = {}
         self._ends: list[pulumi.Resource] = []
         self._living: asyncio.Task[bool | None] | None = None
@@ -120,13 +121,26 @@ class Rollout:
 
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("a machine may go", begin)])
 
+    async def let_the_sick_go_first(self, node: Node, *, upgrade: bool) -> None:
+        """Wait as its gate would for those that come before a node: in an ``upgrade`` also those left half way."""
+        await self._turns.let_the_sick_go_first(node, await self._before_upgrade.half_way() if upgrade else ())
+
+    async def is_configured(self, node: Node) -> bool:
+        """Look once whether a machine answers as one of this cluster."""
+        async with LOOK.fleet(await self._credentials()) as fleet:
+            return await ANSWERS.unmet(fleet, node) is None
+
     async def _upgrading(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         if await self.living() is False or await self._answers(node):
             return
         await self._no_control_plane_leaves()
+        unfinished = await self._before_upgrade.done()
+        if not self._upgrades_began:
+            self._upgrades_began = True
+            self._turns.forget_sick_workers()
         # The provider asks the arithmetic itself, right before it reboots the machine.
-        await self._turns.begin(node, unfinished=await self._before_upgrade.done())
+        await self._turns.begin(node, unfinished=unfinished)
 
     async def _no_control_plane_leaves(self) -> None:
         """Wait until those that are replaced have left: two that go at the same time could be one too many.

@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from talosapi import Credentials, NotReady, etcd
 from talosapi.cluster import wait_member, wait_others
 from talosapi.conditions import WORKER, control_plane, unless_in_maintenance
+from talosapi.fleet import Fleet
 from talosapi.quorum import Step
 from talosapi.waiting import Patience, not_ready, wait
 from topology import KubeadmNode, MachineType, Node, Topology
@@ -17,6 +19,8 @@ LOOK = Patience(timeout=5)
 
 _LATE = 15
 """How many seconds a healthy machine waits for a sick one to come, which may have no change of its own."""
+_FRESH = 2.0
+"""Seconds from its start in which a look at the control planes serves late workers, unless a change ends."""
 
 
 class RolloutStopped(Exception):  # noqa: N818 - the machine that stopped the rollout has the error
@@ -58,6 +62,8 @@ class Turns:
         self._came = {node.name: asyncio.Event() for node in topology.nodes}
         self._sick: dict[MachineType, asyncio.Task[frozenset[str]]] = {}
         self._planes_up: asyncio.Task[None] | None = None
+        self._planes_fleet: contextlib.AbstractAsyncContextManager[Fleet] | None = None
+        self._planes_up_until = 0.0
         self._workers_up: asyncio.Task[None] | None = None
         self._stopped_by: str | None = None
 
@@ -77,7 +83,8 @@ class Turns:
         earlier run left ``unfinished`` come next after the sick: their pods may be what a budget misses.
         Raises RolloutStopped after a machine that failed, and NotReady.
         """
-        await self._let_the_sick_go_first(node, unfinished)
+        await self.let_the_sick_go_first(node, unfinished)
+        self._came[node.name].set()  # and it queues before anybody who waits for this does
         joins = joins and node.is_controlplane
         await (self._take_to_join(node) if joins else self._take(node))
         try:
@@ -106,6 +113,7 @@ class Turns:
         if node.name not in self._changing:
             return
         self._changing.remove(node.name)
+        self._planes_up_until = 0.0
         if failed:
             self._stopped_by = self._stopped_by or node.name
         self._free[node.machine_type].release()
@@ -154,16 +162,23 @@ class Turns:
             healthy.cancel()
             one_joins.cancel()
 
-    async def _let_the_sick_go_first(self, node: Node, unfinished: Collection[str]) -> None:
+    async def let_the_sick_go_first(self, node: Node, unfinished: Collection[str]) -> None:
+        """Wait until those of its role that come before it have asked for their turn, or are late."""
         sick = await self._sick_of(node.machine_type)
-        self._came[node.name].set()  # and it queues before anybody who waits for this does
         if node.name not in sick:
-            alike = {name for name in unfinished if self._topology.node(name).machine_type == node.machine_type}
-            await asyncio.gather(*map(self._comes, sick if node.name in alike else sick | alike))
+            alike = {each.name for each in self._present if each.machine_type == node.machine_type} & {*unfinished}
+            await asyncio.gather(*map(self._comes, sick))
+            if node.name not in alike:
+                await asyncio.gather(*map(self._comes, alike))
+
+    def forget_sick_workers(self) -> None:
+        """Look anew before the next turn: much time may have passed since workers began to queue."""
+        self._sick.pop("worker", None)
 
     async def _comes(self, name: str) -> None:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._came[name].wait(), min(_LATE, self._patience.timeout))
+        self._came[name].set()  # nobody is waited for twice
 
     async def _sick_of(self, role: MachineType) -> frozenset[str]:
         """Look once a run, before the first change of a machine of that role."""
@@ -194,13 +209,21 @@ class Turns:
 
     async def _worker_may_change(self, node: Node) -> None:
         """Workers that come together share one look at the control planes: it takes some sixty calls."""
-        if self._planes_up is None or self._planes_up.done():
-            self._planes_up = asyncio.create_task(self._control_planes_are_healthy(node))
+        if self._planes_up is None or (self._planes_up.done() and time.monotonic() > self._planes_up_until):
+            self._planes_up_until = time.monotonic() + _FRESH
+            self._planes_up = asyncio.create_task(self._look_for_workers(node))
         await asyncio.shield(self._planes_up)
         if node.name not in await self._sick_of("worker"):
             if self._workers_up is None:
                 self._workers_up = asyncio.create_task(self._sick_workers_are_up())
             await asyncio.shield(self._workers_up)
+
+    async def _look_for_workers(self, node: Node) -> None:
+        """With one fleet for the whole run: each new one has every control plane sign an administrator's identity."""
+        credentials, planes = await self._credentials(), self._topology.controlplanes
+        self._planes_fleet = self._planes_fleet or self._patience.fleet(credentials)
+        async with self._planes_fleet as fleet:
+            await wait_others(node, planes, credentials, patience=self._patience.over(fleet), leaving=self._leaving)
 
     async def _sick_workers_are_up(self) -> None:
         """Once a run, before its first change of a healthy worker: none is down from an earlier run any more."""

@@ -69,7 +69,7 @@ class Upgrades:
     def _changing(self) -> Iterator[tuple[Node, Running]]:
         for node in self._nodes():
             running = self.record.releases.get(node.name)
-            if running and running != Running(self._wanted(node), self.plan.schematics[node.name].id):
+            if running and running != Running.wanted(self.plan, node):
                 yield node, running
 
     def _change(self, node: Node, running: Running) -> str:

@@ -82,6 +82,8 @@ class Health:
 @pytest.fixture
 async def health(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Health:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # all clusters here have one CA, and would share a lock
+    for kind in ("resource", "error"):  # there is no engine to take them
+        monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
     found = Health()
     for module in (rollout, turns):
         monkeypatch.setattr(module, "etcd", found)
@@ -141,6 +143,16 @@ async def test_control_planes_are_looked_at_anew_for_each_batch(health: Health, 
     health.back.set()
     workers = changes(stack(rollout={"workersAtOnce": at_once}), "lab-worker-01", "lab-worker-02")
     await asyncio.gather(*(change.run() for change in workers))
+    assert len(health.stood_by) == looks
+
+
+@pytest.mark.parametrize(("fresh", "looks"), [(1000, 1), (-1, 2)])
+async def test_a_worker_that_is_late_for_its_batch_shares_a_look_that_is_fresh(
+    health: Health, monkeypatch: pytest.MonkeyPatch, fresh: float, looks: int
+) -> None:
+    monkeypatch.setattr(turns, "_FRESH", fresh)
+    for change in changes(stack(rollout={"workersAtOnce": 2}), "lab-worker-01", "lab-worker-02"):
+        await change.begin()
     assert len(health.stood_by) == looks
 
 
@@ -211,6 +223,19 @@ async def test_a_healthy_worker_waits_for_the_sick_and_a_sick_one_for_no_worker(
     await sick.run()
     assert health.waited_for == []
     await task
+    assert health.waited_for == ["lab-worker-02"]
+
+
+async def test_a_worker_that_falls_sick_while_images_are_pulled_holds_the_upgrade_of_another_up(
+    health: Health, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(turns, "_LATE", 0)
+    for step in ("half_way", "done"):
+        monkeypatch.setattr(f"components.before_upgrade.BeforeUpgrade.{step}", AsyncMock(return_value=[]))
+    found = Rollout(stack(), {}, pulumi.Output.from_input(Credentials(b"", b"", b"")))
+    await found.let_the_sick_go_first(stack().node("lab-worker-01"), upgrade=True)
+    health.ill.add("lab-worker-02")
+    await only(found.release_gates.before_update)(SimpleNamespace(name="lab-worker-01"))
     assert health.waited_for == ["lab-worker-02"]
 
 

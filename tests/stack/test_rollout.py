@@ -88,6 +88,22 @@ def test_a_change_that_is_interrupted_leaves_the_rest_untouched_and_is_taken_up_
     assert living.steps() == {}
 
 
+def test_a_sick_worker_goes_first_though_the_engine_has_room_for_fewer_steps_than_there_are_workers(
+    living: Rehearsal,
+) -> None:
+    """A healthy one that waited for it in a hook would take the room that it needs."""
+    sick, before = "lab-worker-02", len(living.journal("configuration"))
+    living.fault(sick, "clock-skew", seconds=30)
+    living.patch("worker/91-label.yaml", "machine:\n  nodeLabels:\n    mended: 'yes'\n")
+    with started(living, "--parallel", "1") as up:
+        try:
+            eventually(lambda: len(living.journal("configuration")) > before, what="a first change")
+        finally:
+            living.clear(sick, "clock-skew")
+        assert up.wait(LONGEST_RUN) == 0, output_of(living).read_text()
+    assert [entry["machine"] for entry in living.journal("configuration")[before:]] == [sick, "lab-worker-01"]
+
+
 @pytest.mark.exhaustive
 def test_one_that_reboots_late_is_waited_for_and_an_api_that_drops_every_third_call_is_no_obstacle(
     living: Rehearsal,

@@ -1,0 +1,34 @@
+"""Which upgrades of workers the engine is given, without an engine."""
+
+import asyncio
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import AsyncMock
+
+import pulumi
+
+from components.order import Order
+from components.record import Record, Running
+from machineconfig.plan import unchecked_plan
+from tests.components.test_rollout import settle, stack
+from tests.stack.rehearsal import CHECKOUT
+
+
+async def test_two_batches_are_let_in_and_a_machine_that_was_replaced_does_not_queue() -> None:
+    names = ["first", "second", "third", "replaced"]
+    topology = stack()
+    workers = [topology.workers[0].model_copy(update={"name": name}) for name in names]
+    plan, _ = unchecked_plan(topology.model_copy(update={"nodes": (*topology.nodes, *workers)}), CHECKOUT / "patches")
+    rollout = AsyncMock(is_configured=AsyncMock(side_effect=lambda node: node.name != "replaced"))
+    order = Order(plan, rollout, Record(releases=dict.fromkeys(names, Running("v1.13.0", ""))), {})
+    made = {name: asyncio.Event() for name in names}
+    applied: Any = {name: SimpleNamespace(urn=SimpleNamespace(future=made[name].wait)) for name in names}
+    order.resources_are(releases={}, applied=applied)
+    first, second, third, replaced = (
+        asyncio.ensure_future(pulumi.Output.from_input(order.release(node)).future()) for node in workers
+    )
+    await asyncio.wait_for(asyncio.gather(first, second, replaced), 60)
+    await settle()
+    assert not third.done()
+    made["second"].set()
+    await asyncio.wait_for(third, 60)
