@@ -65,6 +65,14 @@ async def test_a_member_that_dies_while_another_is_waited_for_stops_the_change()
             await joined.wait_others(changing, cluster.machines, cluster.credentials, patience=how)
 
 
+async def test_members_that_are_healthy_each_and_do_not_know_each_other_stop_the_change() -> None:
+    async with machines.cluster() as cluster:
+        cluster.machines[2].etcd = machines.Etcd({0xA3: ("cp-3", False)})
+        with pytest.raises(NotReady, match="cp-3 does not have it among the members"):
+            how = patience(cluster, pace=ONE_LOOK)
+            await joined.wait_others(cluster.machines[0], cluster.machines, cluster.credentials, patience=how)
+
+
 async def test_without_anybody_who_knows_the_members_nothing_is_said() -> None:
     async with machines.cluster() as cluster:
         for machine in cluster.machines:
