@@ -215,6 +215,19 @@ async def test_all_are_rotated_and_runs_that_are_cut_short_go_on(cluster: Lab, c
 
 
 @pytest.mark.asyncio(loop_scope="module")
+async def test_a_rerun_changes_no_second_api_server_while_the_first_is_not_healthy(cluster: Lab) -> None:
+    way = replace(Way.of(cluster), talos=(cluster.secrets.os,), tokens=())
+    cluster.faults.set("cp1", "clock-skew", seconds=30)
+    try:
+        await way.cut_short("accepts the new Kubernetes")
+        with pytest.raises(Refused, match="cp1"):
+            await way.go(timeout=5)
+    finally:
+        cluster.faults.clear("cp1", "clock-skew")
+    assert [name for name, (_, accepted) in way.stands(Place.KUBERNETES).items() if accepted] == ["cp1"]
+
+
+@pytest.mark.asyncio(loop_scope="module")
 async def test_a_dead_machine_stops_it_while_both_cas_are_good_unless_it_leaves(cluster: Lab) -> None:
     way = Way.of(cluster)
     old, new = way.talos
