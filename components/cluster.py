@@ -16,6 +16,7 @@ from components.nodes.adopting import Adoption, first_asked
 from components.nodes.disks import too_small
 from components.nodes.reboots import Reboots
 from components.nodes.shape import Ground, NodeArgs, PlatformArgs, ProvisionedNode, cloud_of
+from components.nodes.sick_first import SickFirst
 from components.plan import Plan, accept, refuse
 from components.record import Record
 from components.recovery import Recovery
@@ -80,6 +81,7 @@ class Cluster(pulumi.ComponentResource):
             machines[node.name] = self._machine(node)
             configurations[node.name] = self._machine_config(node)
             await _pause()
+        self._sick_first.machines_are(machines)
         made = [resource for machine in machines.values() for resource in machine.resources]
         self._adoption.end(made)
         self._reboots.sum_up(made)
@@ -132,6 +134,7 @@ class Cluster(pulumi.ComponentResource):
         self._rollout = Rollout(topology, self._ids, self._secrets.credentials, self._leaving, self._record)
         self._reboots = Reboots(topology, self._module.WORDS.reboots)
         self._machine_gates = first_asked(self._reboots.hook, self._rollout.machine_gates)
+        self._sick_first = SickFirst(self._rollout, self._record.nodes if self._module.WORDS.reboots else ())
         self._images = BootImages(plan.schematics.values(), self._talos, child)
         self._adoption = Adoption(self._renewal.state)
         self._platform = self._module.Platform(
@@ -165,7 +168,8 @@ class Cluster(pulumi.ComponentResource):
             (self._talos, self._own),
             self._takeover.leaving(node) if self._takeover else (),
         )
-        return self._module.Node(node.name, args, pulumi.ResourceOptions(parent=self._platform)).provisioned
+        options = pulumi.ResourceOptions(parent=self._platform, depends_on=self._sick_first.before(node))
+        return self._module.Node(node.name, args, options).provisioned
 
     def _machine_config(self, node: Node) -> MachineConfig:
         options, patches = pulumi.ResourceOptions(parent=self), self._plan.filled_patches(node)

@@ -125,6 +125,10 @@ class Rollout:
         """Wait as its gate would for those that come before a node: in an ``upgrade`` also those left half way."""
         await self._turns.let_the_sick_go_first(node, await self._before_upgrade.half_way() if upgrade else ())
 
+    async def sick_among(self, nodes: Sequence[Node]) -> frozenset[str]:
+        """Look now which of these machines are not healthy, by name; the gates look for themselves."""
+        return await self._turns.sick_among(nodes)
+
     async def is_configured(self, node: Node) -> bool:
         """Look once whether a machine answers as one of this cluster."""
         async with LOOK.fleet(await self._credentials()) as fleet:

@@ -17,7 +17,7 @@ Gate = Callable[[Node], Awaitable[None]]
 LOOK = Patience(timeout=5)
 """How long is looked for what is there: a living cluster, machines that are sick."""
 
-_LATE = 15
+LATE = 15
 """How many seconds a healthy machine waits for a sick one to come, which may have no change of its own."""
 _FRESH = 2.0
 """Seconds from its start in which a look at the control planes serves late workers, unless a change ends."""
@@ -177,19 +177,20 @@ class Turns:
 
     async def _comes(self, name: str) -> None:
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._came[name].wait(), min(_LATE, self._patience.timeout))
+            await asyncio.wait_for(self._came[name].wait(), min(LATE, self._patience.timeout))
         self._came[name].set()  # nobody is waited for twice
 
     async def _sick_of(self, role: MachineType) -> frozenset[str]:
         """Look once a run, before the first change of a machine of that role."""
         if role not in self._sick:
-            self._sick[role] = asyncio.create_task(self._look_for_sick(role))
+            machines = [node for node in self._present if node.machine_type == role]
+            self._sick[role] = asyncio.create_task(self.sick_among(machines))
         return await asyncio.shield(self._sick[role])
 
-    async def _look_for_sick(self, role: MachineType) -> frozenset[str]:
-        machines = [node for node in self._present if node.machine_type == role]
-        healthy = control_plane() if role == "controlplane" else (unless_in_maintenance(*WORKER),)
-        wanted = [(machine, healthy) for machine in machines]
+    async def sick_among(self, nodes: Sequence[Node]) -> frozenset[str]:
+        """Look now, and return the names of those that are not healthy."""
+        healthy = {"controlplane": control_plane(), "worker": (unless_in_maintenance(*WORKER),)}
+        wanted = [(node, healthy[node.machine_type]) for node in nodes]
         return frozenset(await not_ready(wanted, await self._credentials(), patience=LOOK))
 
     async def _control_plane_may_change(self, node: Node) -> None:

@@ -208,7 +208,7 @@ async def test_a_sick_control_plane_has_the_first_turn_because_its_change_may_me
 async def test_a_sick_machine_that_has_no_change_is_not_waited_for_long(
     health: Health, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(turns, "_LATE", 0)
+    monkeypatch.setattr(turns, "LATE", 0)
     health.ill.add("lab-controlplane-03")
     health.back.set()
     (change,) = changes(stack(), "lab-controlplane-01")
@@ -229,7 +229,7 @@ async def test_a_healthy_worker_waits_for_the_sick_and_a_sick_one_for_no_worker(
 async def test_a_worker_that_falls_sick_while_images_are_pulled_holds_the_upgrade_of_another_up(
     health: Health, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(turns, "_LATE", 0)
+    monkeypatch.setattr(turns, "LATE", 0)
     for step in ("half_way", "done"):
         monkeypatch.setattr(f"components.before_upgrade.BeforeUpgrade.{step}", AsyncMock(return_value=[]))
     found = Rollout(stack(), {}, pulumi.Output.from_input(Credentials(b"", b"", b"")))
@@ -291,7 +291,7 @@ async def test_a_sick_control_plane_waits_for_the_health_of_others_only_where_it
 async def test_a_move_from_kubeadm_waits_only_for_sick_workers_that_have_joined(
     health: Health, monkeypatch: pytest.MonkeyPatch, joined: list[str]
 ) -> None:
-    monkeypatch.setattr(turns, "_LATE", 0)
+    monkeypatch.setattr(turns, "LATE", 0)
     health.ill.add("worker-1")
     new = {"name": "worker-2", "role": "worker", "address": "192.168.1.132", "installDisk": {"serial": "W2"}}
     topology = load(valid("kubeadm", lambda raw: raw["nodes"].append(new)))

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 import pytest
 import yaml
 
-from tests.stack.rehearsal import Json, Rehearsal, name_of
+from tests.stack.killing import output_of, started
+from tests.stack.rehearsal import LONGEST_RUN, Json, Rehearsal, name_of
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -117,6 +118,21 @@ def test_the_vm_of_the_only_control_plane_is_not_replaced(homelab: Rehearsal) ->
     homelab.save()
     assert "it is the last voter, and has the only copy of the data; add a control plane first" in output
     assert len(homelab.journal("power-off")) == before
+
+
+def test_a_sick_worker_gets_its_memory_first_though_the_engine_has_room_for_one_step(homelab: Rehearsal) -> None:
+    sick, healthy, before = "talos-gpu-01", "talos-worker-01", len(homelab.journal("boot"))
+    for name in (sick, healthy):
+        homelab.node(name)["memory"] += 1024
+    homelab.save()
+    homelab.fault(sick, "clock-skew", seconds=30)
+    with started(homelab, "--parallel", "1") as up:
+        try:
+            eventually(lambda: len(homelab.journal("boot")) > before, what="a first change")
+        finally:
+            homelab.clear(sick, "clock-skew")
+        assert up.wait(LONGEST_RUN) == 0, output_of(homelab).read_text()
+    assert [entry["machine"] for entry in homelab.journal("boot")[before:]] == [sick, healthy]
 
 
 def test_control_planes_and_a_worker_may_join_and_another_change_in_the_same_run(homelab: Rehearsal) -> None:
