@@ -42,8 +42,8 @@ async def drain(
 ) -> None:
     """Evict every pod of a cordoned Node and wait until all are gone; times are in seconds.
 
-    Pods of DaemonSets and static pods stay, and those that have ended. A budget that allows no eviction now is asked
-    again until the time is up. Raises DrainError, and KubernetesError where the API fails for good.
+    Pods of DaemonSets and static pods stay, and those that have ended. Whatever is refused now, by a budget, a
+    webhook or a busy API server, is asked again until the time is up. Raises DrainError.
     """
     clock = asyncio.get_running_loop().time
     start, told = clock(), ""
@@ -65,9 +65,7 @@ async def _round(client: Client, node: str) -> dict[str, str]:
     try:
         pods = await _pods(client, node)
     except KubernetesError as error:
-        if error.status is not None:
-            raise
-        return {"its pods": error.said}  # an API server may be away for a moment
+        return {"its pods": error.said}
     results = await asyncio.gather(*(_evict(client, pod) for pod in pods))
     return {str(pod): held for pod, held in zip(pods, results, strict=True) if held}
 
@@ -102,11 +100,7 @@ async def _evict(client: Client, pod: Pod) -> str:
     try:
         await client.post(f"/api/v1/namespaces/{pod.namespace}/pods/{pod.name}/eviction", eviction)
     except KubernetesError as error:
-        if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT}:
-            return ""
-        if error.status is None or error.status in {HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.INTERNAL_SERVER_ERROR}:
-            return error.said
-        raise
+        return "" if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT} else error.said
     return "is ending"
 
 

@@ -57,7 +57,7 @@ class MachineNode:
         """Let pods come again where a step inside is refused, also if it was an earlier run that let none come."""
         try:
             yield
-        except (NotReady, TalosError, DrainError, Refused):
+        except (NotReady, TalosError, KubernetesError, DrainError, Refused):
             try:
                 await self.release_cordon(_LOOK)
             except (NotReady, KubernetesError) as error:

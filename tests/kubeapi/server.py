@@ -36,15 +36,18 @@ class Api:
     """``budget``: how many more evictions are allowed, None for any number. ``fails``: calls answered with 503 yet.
 
     ``budgets`` are those of the list; ``selectors`` are the label selectors that pods were asked for by.
+    ``refusals``: the status of each of the next evictions. ``others``: more objects, by their resource.
     """
 
     nodes: dict[str, Json] = field(default_factory=dict)
     pods: list[Json] = field(default_factory=list)
     budget: int | None = None
     fails: int = 0
+    refusals: list[int] = field(default_factory=list)
     evicted: list[str] = field(default_factory=list)
     budgets: list[Json] = field(default_factory=list)
     selectors: list[str] = field(default_factory=list)
+    others: dict[str, list[Json]] = field(default_factory=dict)
 
     def client(self) -> Client:
         """Return a client of this server."""
@@ -69,6 +72,8 @@ class Api:
                 return httpx.Response(200, json={"items": [p for p in self.pods if p["spec"]["nodeName"] == wanted]})
             case "GET", ["apis", "policy", "v1", "poddisruptionbudgets"]:
                 return httpx.Response(200, json={"items": self.budgets})
+            case "GET", ["apis", _, _, plural] if plural in self.others:
+                return httpx.Response(200, json={"items": self.others[plural]})
             case "GET", ["api", "v1", "namespaces", _, "pods"]:
                 self.selectors.append(request.url.params["labelSelector"])
                 return httpx.Response(200, json={"items": self.pods})
@@ -88,6 +93,8 @@ class Api:
             return _status(404, f'pods "{name}" not found')
         if eviction["deleteOptions"]["preconditions"]["uid"] != found["metadata"]["uid"]:
             return _status(409, "the UID in the precondition does not match")
+        if self.refusals:
+            return _status(self.refusals.pop(0), "a webhook denied the request")
         if self.budget == 0:
             return _status(429, "Cannot evict pod as it would violate the pod's disruption budget.")
         self.budget = None if self.budget is None else self.budget - 1

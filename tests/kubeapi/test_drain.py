@@ -50,3 +50,12 @@ async def test_an_api_server_that_is_away_for_a_moment_is_asked_again() -> None:
     async with api.client() as client, asyncio.timeout(5):
         await drain(client, "a", timeout=5, pause=0)
     assert api.evicted == ["one"]
+
+
+async def test_any_other_refusal_holds_a_pod_as_a_budget_does() -> None:
+    api = Api(pods=[pod("one", "a")], refusals=[403, 400, 503, 504])
+    async with api.client() as client:
+        with pytest.raises(DrainError, match="default/one: a webhook denied the request"):
+            await drain(client, "a", timeout=0)
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == ["one"]
