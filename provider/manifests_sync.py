@@ -52,6 +52,8 @@ class _Sync:
             self._patience.report("the control planes list no manifests: nothing is brought to Kubernetes")
             return {}
         while found != self._listing:
+            if not found.manifests:  # as after a reboot; all that runs would count as no longer wanted
+                raise Refused("the control planes list no manifests any more; nothing was deleted; run `up` again")
             # Again until it stays so: a machine may take a new configuration into use a moment later.
             self._listing = found
             await self._until("its manifests to be applied", self._apply)

@@ -53,7 +53,9 @@ class ControlPlane:
         return {side: configuration(names) for side, names in sides.items()}
 
     async def manifests(self) -> dict[str, list[Json]]:
-        found, self.lists, self.later = self.lists, self.later or self.lists, None
+        found = self.lists
+        if self.later is not None:
+            self.lists, self.later = self.later, None
         return found
 
 
@@ -206,3 +208,10 @@ async def test_machines_that_list_no_manifests_change_nothing_and_it_is_said(clu
     cluster.planes["cp1"].lists = {}
     assert await cluster.bring() == {} and cluster.store.calls == []
     assert cluster.said == ["the control planes list no manifests: nothing is brought to Kubernetes"]
+
+
+async def test_nothing_is_deleted_where_machines_stop_listing_on_the_way(cluster: Cluster) -> None:
+    cluster.planes["cp1"].later = {}
+    with pytest.raises(Refused, match="list no manifests any more; nothing was deleted"):
+        await cluster.bring()
+    assert there(cluster) == {"own", "old"}
