@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 
 from kubeapi import Client, KubernetesError, nodes
-from kubeapi.deprecated import still_asked_for
+from kubeapi.deprecated import still_asked_for, still_stored
 from provider.kubernetes import Member
 from provider.machine import Machine
 from provider.node import ready_api
@@ -14,9 +14,9 @@ from talosapi.components import arguments, images, tag
 from talosapi.conditions import WORKER, control_plane
 from talosapi.fleet import Fleet
 from talosapi.waiting import Patience, label, not_ready
-from versioning import read_version
+from versioning import Contract, read_version
 from versioning.compatibility import SUPPORT
-from versioning.removed import removed_in
+from versioning.removed import removed_in, resources_removed_by
 from versioning.upgrades import kubernetes_refusal
 
 
@@ -80,7 +80,7 @@ class Checks:
         return [str(error) for error in sick.values()]
 
     async def _of_kubernetes(self, configurations: Mapping[str, str]) -> list[str]:
-        """Whether every Node is there, ready and not cordoned, and no API that goes is still asked for."""
+        """Whether every Node is there and ready, and no API that goes is in use. No pod moves, so a cordon may stay."""
         api = await ready_api(self._fleet, self._planes, self._planes[0], self._patience)
         there = list(await nodes.nodes(api))
         found = []
@@ -91,21 +91,16 @@ class Checks:
             )
             if node is None:
                 found.append(f"{label(machine)}: Kubernetes has no Node of it; see `kubectl get nodes`")
-            elif node.unschedulable:
-                found.append(f"{label(machine)}: its Node is cordoned: finish what it is cordoned for, and uncordon it")
             elif not node.ready:
                 found.append(f"{label(machine)}: its Node is not ready; see `kubectl describe node {node.name}`")
-        if self._goes_up(configurations):
+        wanted = read_version(self._version)
+        if wanted and _goes_up(wanted.contract, configurations):
             for lines in await asyncio.gather(*map(self._asked_for, self._planes)):
                 found += lines
+            cure = "delete them, and make them anew afterwards"
+            for each in await still_stored(api, resources_removed_by(wanted.contract)):
+                found.append(f"{each}: there are some, and Kubernetes {self._version} cannot read them; {cure}")
         return found
-
-    def _goes_up(self, configurations: Mapping[str, str]) -> bool:
-        """Whether any machine leaves a minor version behind."""
-        wanted = read_version(self._version)
-        tags = (tag(image) for text in configurations.values() for image in images(text).values())
-        running = (version for version in map(read_version, tags) if version)
-        return wanted is not None and any(version.contract != wanted.contract for version in running)
 
     async def _asked_for(self, plane: Machine) -> list[str]:
         """Which APIs that the version has no more one API server was asked for since it started."""
@@ -118,6 +113,12 @@ class Checks:
             return [f"{label(plane)}: does not say which APIs it is asked for: {error}"]
         cure = "see who asks (its audit log says), and have them use the newer one; a restart of kube-apiserver forgets"
         return [f"{each}: is asked for, and Kubernetes {release} has it no more; {cure}" for each in found]
+
+
+def _goes_up(wanted: Contract, configurations: Mapping[str, str]) -> bool:
+    """Whether any machine leaves a minor version behind."""
+    tags = (tag(image) for text in configurations.values() for image in images(text).values())
+    return any(version and version.contract != wanted for version in map(read_version, tags))
 
 
 def _of_texts(member: Member, text: str) -> Iterator[str]:

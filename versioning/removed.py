@@ -77,6 +77,11 @@ _FLAGS: Mapping[int, _Removed] = {
     },
 }
 _PLUGINS: Mapping[int, frozenset[str]] = {30: _words("SecurityContextDeny")}
+_RESOURCES: Mapping[int, tuple[str, ...]] = {
+    29: ("networking.k8s.io/v1alpha1/clustercidrs",),
+    32: ("resource.k8s.io/v1alpha3/podschedulingcontexts",),
+    37: ("scheduling.k8s.io/v1alpha2/podgroups", "scheduling.k8s.io/v1alpha2/workloads"),
+}
 
 
 def removed_in(component: str, kind: str, name: str, wanted: Contract) -> Contract | None:
@@ -90,6 +95,11 @@ def removed_in(component: str, kind: str, name: str, wanted: Contract) -> Contra
         if name in gone[kind]:
             return Contract(1, minor)
     return None
+
+
+def resources_removed_by(wanted: Contract) -> tuple[str, ...]:
+    """Return, as GROUP/VERSION/PLURAL, what the minor version before stores and this one serves in no form."""
+    return _RESOURCES.get(wanted.minor, ())
 
 
 def _minors(wanted: Contract) -> Iterator[int]:

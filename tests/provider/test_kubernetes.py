@@ -5,9 +5,11 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
+import kubeapi
 import talosapi
 from lab.machine.kubeapi import KubeApi
 from provider import refreshing
@@ -77,8 +79,11 @@ async def api(lab: Lab) -> KubeApi:
 
 
 async def test_each_component_of_each_machine_moves_once_control_planes_first(cluster: Lab) -> None:
-    way = Way(cluster)
+    """A Node that somebody has cordoned is no exception, and stays so."""
+    way, nodes = Way(cluster), (await api(cluster)).nodes
+    await nodes.patch("w1", {"spec": {"unschedulable": True}})
     await way.go()
+    assert (await (await api(cluster)).nodes.one("w1") or {})["spec"]["unschedulable"]
     assert way.moves == ORDER
     assert way.running() == {way.version}
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.all()} == {
@@ -153,13 +158,25 @@ async def test_an_image_that_is_not_there_is_named_and_nothing_is_changed(cluste
     assert way.moves == []
 
 
-async def test_a_cordoned_node_stops_it_before_anything_is_changed(cluster: Lab) -> None:
-    nodes = (await api(cluster)).nodes
-    await nodes.patch("w1", {"spec": {"unschedulable": True}})
-    way = Way(cluster)
-    with pytest.raises(Refused, match=r"w1 \(.*\): its Node is cordoned: finish what it is cordoned for"):
+async def test_apis_that_go_and_are_in_use_stop_it_before_anything_is_changed(
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    metric = 'apiserver_requested_deprecated_apis{{group="a.k8s.io",removed_release="{}",resource="{}",version="v1"}} 1'
+    metrics, text = f"{metric.format('1.36', 'going')}\n{metric.format('1.38', 'staying')}\n", kubeapi.Client.text
+
+    async def with_metrics(client: kubeapi.Client, path: str) -> str:
+        return metrics if path == "/metrics" else await text(client, path)
+
+    monkeypatch.setattr(kubeapi.Client, "text", with_metrics)
+    monkeypatch.setattr("provider.kubernetes_checks.still_stored", AsyncMock(return_value=["kept of b.k8s.io/v1"]))
+    way = Way(cluster, "v1.36.2")
+    with pytest.raises(Refused) as refused:
         await way.go()
-    await nodes.patch("w1", {"spec": {"unschedulable": None}})
+    assert [line.partition("; ")[0] for line in str(refused.value).splitlines()] == [
+        "going of a.k8s.io/v1: is asked for, and Kubernetes 1.36 has it no more",
+        "kept of b.k8s.io/v1: there are some, and Kubernetes v1.36.2 cannot read them",
+        "nothing was changed",
+    ]
     assert way.moves == []
 
 
