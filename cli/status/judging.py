@@ -1,6 +1,6 @@
 """What was seen, as rows, and what of it is not as it should be."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -8,6 +8,7 @@ from typing import Any
 from cli.status import gateway
 from cli.status.asking import Seen
 from cli.status.wanted import IN_STEP, Wanted
+from provider.marker import marker_in
 from provider.rotated_secrets import KINDS
 from talosapi.members import stranger
 from talosapi.report import Report
@@ -35,8 +36,8 @@ class Status:
         ends = wanted.certificates()
         cluster = {
             "name": topology.name,
-            "talos": str(topology.versions.talos),
-            "kubernetes": str(topology.versions.kubernetes),
+            "talos": _running(row["version"] for row in nodes),
+            "kubernetes": _running(row["kubelet"] for row in nodes),
             "members": len(seen.etcd.etcd.seats),
             "voters": len(seen.etcd.etcd.voters),
             "endpoint": topology.endpoint.url,
@@ -54,12 +55,19 @@ class Status:
         return cls(stack, cluster, nodes, findings, tuple(_todo(wanted, seen)))
 
 
+def _running(versions: Iterable[str | None]) -> str:
+    return " and ".join(sorted({each for each in versions if each})) or "unknown"
+
+
 def _todo(wanted: Wanted, seen: Seen) -> Iterator[str]:
     leaving = wanted.leaving
     if wanted.state:
         yield from (f"end the rotation of the {KINDS[kind]}" for kind in wanted.state.rotating)
     for node in wanted.topology.nodes:
-        if node.name not in leaving and (found := list(wanted.todo(node, seen.machines[node.name]))):
+        found = [] if node.name in leaving else list(wanted.todo(node, seen.machines[node.name]))
+        if (there := (seen.kubernetes or {}).get(node.name)) and marker_in(there.annotations):
+            found.append("end its upgrade")
+        if found:
             yield f"{node.name}: {', '.join(found)}"
     yield from (f"{name}: leave the cluster" for name in leaving)
     yield from _of_kubeadm(wanted.topology, seen)

@@ -16,6 +16,7 @@ from machineconfig.plan import checked_plan
 from machineconfig.schematic import Schematic
 from machinery import ConfigError
 from machinery.identity import end_of
+from talosapi.components import images
 from talosapi.errors import CredentialsError
 from talosapi.kubernetes import Identity
 from talosapi.report import Report
@@ -78,9 +79,14 @@ class Wanted:
             yield f"install {wanted[0]}" if runs[0] != wanted[0] else f"install schematic {wanted[1][:8]}"
         if self.state is None or self.faults:
             return
+        final = self.finals[node.name]
+        if report.active and report.active != final and images(report.active) != images(final):
+            yield f"move its Kubernetes to {topology.versions.kubernetes}"
         if node.name not in self.state.configurations:
             yield "give it its first configuration"
-        elif not self._same(node, self.finals[node.name], self.state.configurations[node.name]):
+        elif report.maintenance:
+            yield "give it its configuration again, with --refresh"
+        elif not self._same(node, final, self.state.configurations[node.name]):
             yield "change its configuration"
 
     def certificates(self) -> dict[str, datetime]:

@@ -14,10 +14,12 @@ import pytest_asyncio
 from cli import state
 from cli.errors import CliError
 from cli.final import Prepared
+from provider.marker import ANNOTATION, Marker, Phase
 from talosapi.gen.machine_pb2 import ApplyConfigurationRequest
 from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands
 from tests.lab.machine.lab import Lab, bring_up, etcd, running, until
+from tests.provider.test_kubernetes import MACHINES, api
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 FINAL = Prepared.final
@@ -102,6 +104,21 @@ async def test_what_up_would_still_do_is_said_for_each_machine(commands: Command
     commands.cluster["versions"]["talos"] = "v1.13.10"
     found = await commands.json("status", code=2)
     assert found["todo"] == [f"{name}: install v1.13.10" for name in ("cp1", "cp2", "cp3", "w1")]
+    assert (found["cluster"]["talos"], found["cluster"]["kubernetes"]) == ("v1.13.0", "v1.35.0"), "what runs"
+
+
+async def test_another_kubernetes_and_an_upgrade_that_did_not_end_are_to_be_done(
+    commands: Commands, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    commands.cluster["versions"]["kubernetes"] = "v1.35.4"
+    newer = {name: configuration(commands.lab, name).replace(":v1.35.0", ":v1.35.4") for name in MACHINES}
+    monkeypatch.setattr(Prepared, "final", lambda _, node: newer[node.name])
+    nodes = (await api(commands.lab)).nodes
+    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: Marker(Phase.INSTALLED, "1", "image").text}}})
+    found = await commands.json("status", code=2)
+    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
+    assert all("move its Kubernetes to v1.35.4" in line for line in found["todo"])
+    assert [line.endswith("end its upgrade") for line in found["todo"]] == [False, False, False, True]
 
 
 async def test_machines_that_are_still_to_leave_are_to_be_done_and_those_without_an_entry_named(
