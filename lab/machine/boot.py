@@ -82,7 +82,9 @@ async def _start_services(session: "Session") -> None:
 async def _prove(session: "Session") -> None:
     """Once it runs and is ready, there is no way back but the one that somebody asks for."""
     disk = session.machine.disk
-    await _until(session, lambda: session.stage == status.RUNNING and not status.unmet(session))
+    await _until(
+        session, lambda: session.kubelet.joined and session.stage == status.RUNNING and not status.unmet(session)
+    )
     if disk.unproven and disk.default == session.entry:
         disk.unproven = False
         session.machine.record("proven", version=session.entry.version)

@@ -163,7 +163,8 @@ class Etcd:
     async def _initial(self) -> dict[str, str]:
         """Join or, once that is asked for, make a cluster; returns what etcd is told about that."""
         clock = self._world.clock
-        until = time.monotonic() + clock.real(_JOIN_FOR, at_least=_AT_LEAST)
+        # The engine is no faster in a lab, and with hundreds of machines it comes to the bootstrap minutes later.
+        until = time.monotonic() + clock.real(_JOIN_FOR, at_least=max(_AT_LEAST, 3 * len(self._world.machines)))
         while True:
             if self._bootstrap.is_set() and (made := await self._make()) is not None:
                 return made

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from lab.machine.session import Session
 
 API_PORT = 6443
+_TRIES = 50
+"""How many kubelets of a world try again in a real second, at most: hundreds would leave it no time for the cluster."""
 
 
 class Kubelet:
@@ -43,7 +45,8 @@ class Kubelet:
                         session.machine.record("kubelet-joined", via=written(host, port))
                         break
             else:
-                await session.machine.world.clock.sleep(durations.RETRY, at_least=0.2)
+                world = session.machine.world
+                await world.clock.sleep(durations.RETRY, at_least=max(0.2, len(world.machines) / _TRIES))
 
     def stop(self) -> None:
         """It runs no more; whoever started ``run`` has cancelled it."""
