@@ -34,7 +34,7 @@ def section(upgrade: "Upgrade", look: "Look", load: float, cores: int) -> str:
             f"{upgrade.wall:.1f} s, **{upgrade.ratio:.2f}** times the {upgrade.machines:.1f} s of its chain",
             "at most 1.3 times",
         ),
-        (f"`talos-stacks status` of {look.nodes} nodes", f"**{look.wall:.1f} s**", "3 s"),
+        (f"`talos-stacks status` of {look.nodes} nodes", f"**{look.wall:.2f} s**", "3 s"),
     ]
     lines = [f"| {' | '.join(row)} |" for row in rows]
     return "\n".join([f"{cores} cores, load average {load:.1f}{noisy}.", "", *lines])

@@ -50,7 +50,7 @@ class BeforeUpgrade:
         from provider.unfinished import unfinished  # a preview asks no machine
 
         planes = [Machine.of(plane) for plane in self._topology.controlplanes]
-        found = await unfinished(planes, await self._credentials()) or ()
+        found = await unfinished(planes, await self._credentials())
         return [node.name for node in (*self._topology.nodes, *self._topology.retiring) if str(node.address) in found]
 
     async def _do(self) -> list[str]:

@@ -96,7 +96,7 @@ class BringUp(pulumi.ComponentResource):
         self._relay = BootstrapRelay(args.topology, args.credentials, args.authority, args.recovery)
         self._told = telling_replaced(args.topology, self._record.memberships)
         self._memberships = {node.name: self._membership(node) for node in args.topology.nodes}
-        self._rollout.members_are(self._memberships)
+        self._rollout.nodes_have(self._memberships, args.configurations)
         applied, made = self._taken_over(args.takeover) if args.takeover else self._brought_up()
         telling.sum_up(applied.values())
         began = applied[args.topology.controlplanes[0].name].id.apply(lambda _: TAKEN_OVER)

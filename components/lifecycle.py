@@ -15,7 +15,7 @@ PACKAGE = "talos-lifecycle"
 """Never the name of the project: the engine puts the config of that name, secrets too, into the environment."""
 
 ControlPlanes = Sequence[Mapping[str, pulumi.Input[str | bool]]]
-"""The name and the address of each, as ``node`` and ``address``; ``kubeadm`` where it has no Talos."""
+"""The name and the address of each, as ``node`` and ``address``; ``kubeadm`` or ``retire`` where it leaves."""
 
 
 class Machines(pulumi.ProviderResource):
@@ -83,13 +83,8 @@ class Membership(pulumi.CustomResource):
         self, topology: Topology, provisioned: ProvisionedNode, planes: ControlPlanes, opts: pulumi.ResourceOptions
     ) -> None:
         """Take from the topology how it would end; ``planes`` are those that stay."""
-        node, reset = topology.node(provisioned.name), topology.rollout.reset
-        properties = {
-            **task(topology, node, planes),
-            "address": provisioned.address,
-            "systemLabelsToWipe": list(reset.system_labels_to_wipe),
-            "reboot": reset.reboot,
-        }
+        node = topology.node(provisioned.name)
+        properties = {**end_of(topology, node, planes), "address": provisioned.address}
         super().__init__(f"{PACKAGE}:index:Membership", node.name, properties, opts)
 
 
@@ -115,10 +110,13 @@ class Departure(pulumi.CustomResource):
 
 def control_planes(nodes: Iterable[Node | KubeadmNode]) -> ControlPlanes:
     """Return control planes as the provider takes them."""
-    return [
-        {"node": node.name, "address": str(node.address), **({} if isinstance(node, Node) else {"kubeadm": True})}
-        for node in nodes
-    ]
+    return [{"node": node.name, "address": str(node.address), **_marks(node)} for node in nodes]
+
+
+def _marks(node: Node | KubeadmNode) -> dict[str, bool]:
+    if isinstance(node, KubeadmNode):
+        return {"kubeadm": True}
+    return {"retire": True} if node.retire else {}
 
 
 def task(topology: Topology, machine: Node | KubeadmNode, planes: ControlPlanes) -> dict[str, Any]:
@@ -133,6 +131,13 @@ def task(topology: Topology, machine: Node | KubeadmNode, planes: ControlPlanes)
         "drainTimeout": rollout.drain.timeout,
         "goOnUndrained": rollout.drain.on_timeout == "continue",
     }
+
+
+def end_of(topology: Topology, node: Node, planes: ControlPlanes) -> dict[str, Any]:
+    """Return how the membership of a node ends, for the resource and for the gates."""
+    reset = topology.rollout.reset
+    labels = list(reset.system_labels_to_wipe)
+    return {**task(topology, node, planes), "systemLabelsToWipe": labels, "reboot": reset.reboot}
 
 
 def way_of(topology: Topology, node: Node, schematic: str, planes: ControlPlanes) -> dict[str, Any]:

@@ -6,7 +6,7 @@ finds the machine still down, before another one is touched.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import cached_property, partial
 
@@ -14,6 +14,8 @@ import pulumi
 
 from components.before_taking_over import BeforeTakingOver
 from components.before_upgrade import BeforeUpgrade
+from components.dead_first import DeadFirst
+from components.extension_services import configure_extensions
 from components.lifecycle import control_planes, way_of
 from components.living import configuration_in
 from components.moved_images import refuse_moved_images
@@ -67,14 +69,20 @@ class Rollout:
         self._before_taking_over = BeforeTakingOver(
             topology, self._planes, self._credentials, self._patience, record.departures
         )
+        self._dead_first = DeadFirst(topology, leaving, self._credentials)
         self._upgrades_began = False
+        self._configurations: Mapping[str, pulumi.Output[str]] = {}
+        self._cordoned: dict[str, Callable[[], Awaitable[bool]]] = {}
         self._votes: dict[str, AsyncExitStack] = {}
         self._ends: list[pulumi.Resource] = []
         self._living: asyncio.Task[bool | None] | None = None
         self._with_the_provider: dict[str, asyncio.Task[None]] = {}
 
-    def members_are(self, memberships: Mapping[str, pulumi.Resource]) -> None:
-        """Name the memberships by node: one that is replaced ends before anything else changes."""
+    def nodes_have(
+        self, memberships: Mapping[str, pulumi.Resource], configurations: Mapping[str, pulumi.Output[str]]
+    ) -> None:
+        """Name both by node. A membership that is replaced ends before anything else changes."""
+        self._configurations = configurations
         self._ends = [memberships[node.name] for node in self._topology.controlplanes]
 
     @cached_property
@@ -144,17 +152,24 @@ class Rollout:
             self._upgrades_began = True
             self._turns.forget_sick_workers()
         # The provider asks the arithmetic itself, right before it reboots the machine.
-        await self._turns.begin(node, unfinished=unfinished)
+        await self._turns.begin(node, self._services_can_start, unfinished=unfinished)
+
+    async def _services_can_start(self, node: Node) -> None:
+        """The configuration follows the upgrade, but a boot does not end before each extension has its own."""
+        if wanted := self._configurations.get(node.name):
+            await configure_extensions(node, await wanted.future() or "", await self._credentials(), self._patience)
 
     async def _no_control_plane_leaves(self) -> None:
         """Wait until those that are replaced have left: two that go at the same time could be one too many.
 
         A machine that joins does not wait for that: the next one leaves only when it votes.
         """
+        await self._dead_first.gone()
         await asyncio.gather(*(resource.urn.future() for resource in self._ends))
 
     async def _machine_changes(self, args: pulumi.ResourceHookArgs) -> None:
         if await self.living() is not False:
+            await self._dead_first.gone()
             await self._turns.begin(self._topology.node(args.name), spared=self._spends_the_vote)
         self._leave_to_the_provider(self._topology.node(args.name))
 
@@ -170,6 +185,7 @@ class Rollout:
     async def _joining(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         if await self.living():
+            await self._dead_first.gone()
             await self._turns.begin(node, partial(self._first_configuration, args), joins=True)
         else:
             await self._answers(node)
@@ -231,6 +247,8 @@ class Rollout:
     async def _changed(self, args: pulumi.ResourceHookArgs) -> None:
         await self._provider_is_done(args.name)
         await self._turns.finish(self._topology.node(args.name))
+        if (let_pods_come := self._cordoned.pop(args.name, None)) and not await let_pods_come():
+            pulumi.log.warn(f"{args.name}: may still be cordoned; `kubectl uncordon {args.name}` lets pods come again")
 
     async def _failed(self, args: pulumi.ErrorHookArgs) -> bool:
         await self._provider_is_done(args.name)
@@ -310,8 +328,9 @@ class Rollout:
         if boots:
             pulumi.log.info(f"{label(node)}: its configuration needs a reboot: {', '.join(boots)}")
             await configure(release, text, credentials, pulumi.log.info)
-        else:
-            await let_pods_come(release, credentials, pulumi.log.info)
+        # Without a reboot the API is not waited for: this configuration may be what mends it.
+        if not await let_pods_come(release, credentials, self._patience if boots else LOOK):
+            self._cordoned[node.name] = partial(let_pods_come, release, credentials, self._patience)
 
     async def _boots(self, node: Node, configuration: str) -> list[str] | None:
         """Return the places of a configuration that need a reboot of the machine; None where that cannot be known.

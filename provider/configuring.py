@@ -1,44 +1,40 @@
 """Giving a machine a configuration that only a boot takes into use: staged, and rebooted in its turn."""
 
-import contextlib
-
+from kubeapi import KubernetesError
 from provider.going_down import GoingDown
 from provider.node import MachineNode
-from provider.observing import Observer
 from provider.release import Release
 from talosapi import Credentials, NotReady
 from talosapi.results import Stage
 from talosapi.waiting import CLOSELY, Patience, Report
 
-_LOOK = 5.0  # seconds
-
 
 async def configure(release: Release, configuration: str, credentials: Credentials, report: Report) -> None:
-    """Let the machine keep the configuration, empty it, reboot it, and wait until it runs.
+    """Let the machine keep the configuration, empty it, and reboot it; `let_pods_come` follows.
 
-    A machine that is not well is not drained, for its configuration may be what mends it, and is done when it has
-    rebooted: what else it lacks, a second reboot would not bring. Raises NotReady, TalosError,
-    KubernetesError, DrainError and Refused.
+    It is done when the machine has rebooted, well or not: a configuration that makes it sick has to get on record, or
+    taking it back would be no change. A machine that is not well is not drained, for its configuration may be what
+    mends it. Raises NotReady, TalosError, KubernetesError, DrainError and Refused.
     """
     patience = Patience(timeout=release.timeout, pace=CLOSELY, report=report)
     async with patience.fleet(credentials) as fleet:
-        node = MachineNode(release, fleet, patience)
-        down = GoingDown(release, node, credentials, fleet, patience)
+        down = GoingDown(release, MachineNode(release, fleet, patience), credentials, fleet, patience)
         client = await fleet.client(release.machine)
         boot, status = await client.boot_id(), await client.machine_status()
-        is_well = status.stage is Stage.RUNNING and status.ready
-        async with down.spared(empty=is_well):
+        async with down.spared(empty=status.stage is Stage.RUNNING and status.ready):
             await down.keeps(configuration)
             await down.reboot(boot)
         await down.until_rebooted(boot)
-        if is_well:
-            await Observer(release, fleet, node, patience, adopt=False).until_it_runs()
-            await node.release_cordon()
 
 
-async def let_pods_come(release: Release, credentials: Credentials, report: Report) -> None:
-    """Take back the cordon that a killed run left on a machine that was rebooted. Nothing is waited for."""
-    patience = Patience(timeout=_LOOK, report=report)
+async def let_pods_come(release: Release, credentials: Credentials, patience: Patience) -> bool:
+    """Take back the cordon of this run or an earlier one; return False where Kubernetes does not say in time.
+
+    As with Talos's own cordon, that is before the machine is ready: until then Kubernetes keeps pods away by itself.
+    """
     async with patience.fleet(credentials) as fleet:
-        with contextlib.suppress(NotReady):
+        try:
             await MachineNode(release, fleet, patience).release_cordon()
+        except (NotReady, KubernetesError):
+            return False
+    return True

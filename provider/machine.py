@@ -1,7 +1,7 @@
 """One machine, and what all that is done to one has in common."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from provider.inputs import Kinds
@@ -15,10 +15,11 @@ MAINTENANCE = "maintenance"
 
 @dataclass(frozen=True)
 class Machine:
-    """A machine by its name in the stack file and its address."""
+    """A machine by its name in the stack file and its address; ``retire``: it is on its way out of the cluster."""
 
     name: str
     address: str
+    retire: bool = field(default=False, compare=False)
 
     @staticmethod
     def of(node: "Node") -> "Machine":
@@ -36,7 +37,10 @@ class KubeadmMachine(Machine):
 
 def control_planes(given: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
     """Take the list of a resource's inputs, in which ``kubeadm`` marks those that have no Talos."""
-    return tuple((KubeadmMachine if each.get("kubeadm") else Machine)(each["node"], each["address"]) for each in given)
+    return tuple(
+        (KubeadmMachine if each.get("kubeadm") else Machine)(each["node"], each["address"], bool(each.get("retire")))
+        for each in given
+    )
 
 
 @dataclass(frozen=True)

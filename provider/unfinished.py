@@ -2,9 +2,8 @@
 
 from collections.abc import Sequence
 
-from kubeapi import KubernetesError, nodes
+from kubeapi import KubernetesError, Node, nodes
 from provider.machine import Machine
-from provider.marker import Marker
 from provider.node import ready_api, state_of
 from talosapi import Credentials, NotReady
 from talosapi.waiting import Patience
@@ -12,12 +11,18 @@ from talosapi.waiting import Patience
 _LOOK = Patience(timeout=10)
 
 
-async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> dict[str, Marker | None] | None:
-    """Return the marker of each by its address; None where Kubernetes does not say."""
+async def nodes_by_address(control_planes: Sequence[Machine], credentials: Credentials) -> dict[str, Node] | None:
+    """Return all Nodes; None where Kubernetes does not say."""
     try:
         async with _LOOK.fleet(credentials) as fleet:
             api = await ready_api(fleet, control_planes, control_planes[-1], _LOOK)
             found = await nodes.nodes(api)
     except (NotReady, KubernetesError):
         return None
-    return {address: state_of(node)[0] for node in found if any(state_of(node)) for address in node.addresses}
+    return {address: node for node in found for address in node.addresses}
+
+
+async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> set[str]:
+    """Return their addresses; none where Kubernetes does not say."""
+    found = await nodes_by_address(control_planes, credentials) or {}
+    return {address for address, node in found.items() if any(state_of(node))}

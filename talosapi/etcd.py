@@ -9,7 +9,7 @@ from talosapi import quorum
 from talosapi.conditions import Condition, Unmet, in_maintenance
 from talosapi.credentials import Credentials
 from talosapi.errors import SILENT, NotReady, TalosError
-from talosapi.fleet import Fleet, Machine, has_talos
+from talosapi.fleet import Fleet, Machine, has_talos, leaves
 from talosapi.members import Etcd, View
 from talosapi.quorum import Decision, Step
 from talosapi.results import EtcdMember
@@ -81,14 +81,14 @@ async def _look_for_etcd(fleet: Fleet, plane: Machine, patience: Patience) -> Ma
 async def views(fleet: Fleet, planes: Sequence[Machine]) -> list[View]:
     """Ask every control plane of the stack file, and every member that is none of them.
 
-    A control plane of kubeadm's counts for as long as it is a member: then it has gone, as it was to. Where it cannot
-    be asked any more, all of them have.
+    A control plane that leaves counts for as long as it is a member: then it has gone, as it was to. Where those of
+    kubeadm's cannot be asked any more, all of them have.
     """
     planes = [plane for plane in planes if has_talos(plane) or fleet.opens_kubeadm]
     found = list(await asyncio.gather(*(_view(fleet, plane) for plane in planes)))
     if seats := Etcd.of(found).seats:
         members = [seat.view for seat in seats]
-        found = [view for view in found if view in members or view.has_talos]
+        found = [view for view, plane in zip(found, planes, strict=True) if view in members or not leaves(plane)]
     strangers = [_Stranger.of(seat.member) for seat in Etcd.of(found).strangers]
     asked = await asyncio.gather(*(_view(fleet, stranger) for stranger in strangers))
     return found + [replace(view, in_file=False) for view in asked]

@@ -33,6 +33,11 @@ def has_talos(machine: Machine) -> bool:
     return bool(getattr(machine, "has_talos", True))
 
 
+def leaves(machine: Machine) -> bool:
+    """Tell whether it is to leave the cluster: it is kubeadm's, or says by ``retire`` that it is."""
+    return not has_talos(machine) or bool(getattr(machine, "retire", False))
+
+
 @dataclass(frozen=True)
 class Ports:
     """Where a machine's two APIs listen."""

@@ -108,7 +108,7 @@ def _extensions(session: "Session") -> Iterator[Item]:
     entry = session.entry
     if not entry.schematic:
         return
-    text = session.machine.world.registry.schematics.get(entry.schematic, "")
+    text = session.schematic
     for number, name in enumerate(extensions_in(text)):
         short = name.rpartition("/")[2]
         yield _extension(number, short, entry.version, f"{short}.sqsh", "")

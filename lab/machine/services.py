@@ -6,10 +6,14 @@ from typing import TYPE_CHECKING
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from lab.schematic import extensions_in
 from talosapi.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
+
+_CONFIGURED = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
+"""Extensions whose service, of the same name, does not start without an ExtensionServiceConfig."""
 
 
 @dataclass(frozen=True)
@@ -39,11 +43,19 @@ def services(session: "Session") -> tuple[Service, ...]:
     return tuple(sorted(_services(session), key=lambda service: service.id))
 
 
+def waiting_extensions(session: "Session") -> list[str]:
+    """The extensions of the image that runs whose services wait for their configuration."""
+    names = {name.rpartition("/")[2] for name in extensions_in(session.schematic)} & _CONFIGURED
+    return sorted(names - {document.get("name") for document in session.settings.kind("ExtensionServiceConfig")})
+
+
 def _services(session: "Session") -> Iterator[Service]:
     yield from (Service("containerd"), Service("machined"), Service("udevd"), Service("syslogd"))
     yield from (Service("apid"), Service("auditd"), Service("dashboard", healthy=None))
     if not session.running:
         return
+    for name in waiting_extensions(session):
+        yield Service(f"ext-{name}", "Waiting", None, "Waiting for extension service config")
     yield Service("cri") if session.cri else Service("cri", "Preparing", None, "Running pre state")
     if not session.cri:
         return

@@ -105,6 +105,11 @@ class Session:
             await self.sequences.finish()
         return how
 
+    @property
+    def schematic(self) -> str:
+        """The schematic of the image that runs, as YAML; empty where the lab's factory does not know it."""
+        return self.machine.world.registry.schematics.get(self.entry.schematic, "")
+
     def configure(self, text: str, settings: Settings) -> None:
         """Take a configuration into use at once: it ends maintenance mode, or changes what can change while running."""
         before, self.text, self.settings = self.settings, text, settings

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from lab.machine.services import services
+from lab.machine.services import services, waiting_extensions
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
@@ -19,7 +19,8 @@ def unmet(session: "Session") -> tuple[tuple[str, str], ...]:
 def services_up(session: "Session") -> bool:
     """Whether every service runs and is healthy: what ends the boot."""
     etcd = session.etcd is not None and session.etcd.healthy
-    return session.cri and session.kubelet.running and (etcd or not session.settings.is_control_plane)
+    own = session.cri and session.kubelet.running and (etcd or not session.settings.is_control_plane)
+    return own and not waiting_extensions(session)
 
 
 def _unmet(session: "Session") -> Iterator[tuple[str, str]]:

@@ -166,6 +166,7 @@ FINAL_CHECKS: tuple[Check[Final], ...] = (
     Check("static-pod", static_pods.has_what_kubelet_asks_of_static_pods, of_values=True),
     Check("static-pod-twice", static_pods.names_each_static_pod_once),
     Check("missing-extension", extensions.has_the_extensions_that_it_needs),
+    Check("extension-waits", extensions.configures_the_services_that_wait, warning=True),
     Check("empty-unsets-nothing", unset.changes_what_it_overrides),
     Check("delete-misses", forms.deletes_nothing_that_documents_keep, warning=True),
     Check("list-doubles", lists.says_each_entry_once),

@@ -19,6 +19,9 @@ _MODULES = {
 }
 """Kernel modules that Talos itself does not have, and the extensions of which any one brings them."""
 _FROM = {module: extensions for modules, extensions in _MODULES.items() for module in modules.split()}
+_NAMED_ALIKE = ("bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier")
+_WAITING = {name: name for name in _NAMED_ALIKE} | {"multipath-tools": "multipathd"}
+"""Extensions whose service depends on a configuration, with its name: as in siderolabs/extensions 1.10 to 1.14."""
 
 
 def has_the_extensions_that_it_needs(final: Final) -> Iterator[Finding]:
@@ -29,6 +32,17 @@ def has_the_extensions_that_it_needs(final: Final) -> Iterator[Finding]:
             message = f"{what} {name} comes with siderolabs/{extensions[0]}, which the image {final.node.image} lacks"
             cure = f"add it to images.{final.node.image}.extensions in the stack file"
             yield final.finding(message, cure, title=title, path=path, value=name)
+
+
+def configures_the_services_that_wait(final: Final) -> Iterator[Finding]:
+    """An extension whose service waits for an ExtensionServiceConfig has one: Talos does not end its boot without."""
+    image = final.topology.image_of(final.node)
+    configured = {document.name for document in final.configuration.of_kind("ExtensionServiceConfig")}
+    for extension, service in _WAITING.items():
+        if image.has(extension) and service not in configured:
+            message = f"siderolabs/{extension} of the image {final.node.image} waits for a configuration"
+            cure = f"add a patch with an ExtensionServiceConfig named {service}, or take the extension out"
+            yield final.finding(f"{message}, and the boot does not end without", cure)
 
 
 def _needed(final: Final) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:

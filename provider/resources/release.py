@@ -1,15 +1,19 @@
 """The release of a machine as a resource: create and update upgrade it, delete leaves it as it is."""
 
 import asyncio
+from typing import TYPE_CHECKING
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from provider import release
 from provider.machine import Machine
-from provider.marker import Marker
+from provider.marker import marker_in
 from provider.refused import Refused
 from provider.release import Release
 from provider.resources.shape import Call, Resource, Values, difference
+
+if TYPE_CHECKING:
+    from kubeapi import Node  # a preview goes without
 
 
 class ReleaseResource(Resource):
@@ -19,7 +23,7 @@ class ReleaseResource(Resource):
 
     def __init__(self) -> None:
         """Ask nobody yet: one list of Nodes serves the refresh of all machines."""
-        self._unfinished: asyncio.Task[dict[str, Marker | None] | None] | None = None
+        self._nodes: asyncio.Task[dict[str, Node] | None] | None = None
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Say what changes, from what is on record or was seen; refuse a step that Talos does not take."""
@@ -39,21 +43,27 @@ class ReleaseResource(Resource):
         return await self._bring(inputs, call, adopt=False)
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say what the machine runs and whether a run left it half way, or that it waits for a configuration."""
+        """Say what the machine runs and whether a run left it half way, or that it waits for a configuration.
+
+        Whether its Node is cordoned is shown, and is no difference: that is a person's to decide.
+        """
         from provider import refreshing
-        from provider.unfinished import unfinished
+        from provider.unfinished import nodes_by_address
 
         found = await refreshing.release(Machine(state["node"], state["address"]), call.credentials)
         if "version" not in found:
             return found
-        if self._unfinished is None:
-            self._unfinished = asyncio.create_task(unfinished(Release.of(state).control_planes, call.credentials))
-        left = await asyncio.shield(self._unfinished)
-        if left is None:  # a machine that has changed, or was half way, is looked at again
+        if self._nodes is None:
+            self._nodes = asyncio.create_task(nodes_by_address(Release.of(state).control_planes, call.credentials))
+        nodes = await asyncio.shield(self._nodes)
+        if nodes is None:  # a machine that has changed, or was half way, is looked at again
             half_way = bool(release.changed(state, {"address": state["address"], **found}))
-        else:  # a cordon alone may be that of a configuration, whose correction must not wait behind this
-            half_way = left.get(state["address"]) is not None
-        return {"stage": None, release.UNFINISHED: half_way or None, **found}
+            return {"stage": None, release.UNFINISHED: half_way or None, **found}
+        node = nodes.get(state["address"])
+        # A cordon alone may be that of a configuration, whose correction must not wait behind this.
+        half_way = bool(node and marker_in(node.annotations))
+        cordoned = bool(node and node.unschedulable)
+        return {"stage": None, release.UNFINISHED: half_way or None, "cordoned": cordoned or None, **found}
 
     async def _bring(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from provider.upgrade import bring

@@ -29,7 +29,7 @@ from topology.platforms import PLATFORMS
 
 ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
-    *("delete-misses", "talos-warns", "talosctl-refuses"),
+    *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses"),
 }
 """Rules that warn, or need another platform or a program: the tests for them stand below and beside this file."""
 BEHIND_A_NAME = {"endpoint": "https://k8s.example.net:6443"}
@@ -88,6 +88,18 @@ def test_a_stack_that_differs_in_one_thing_is_told_so_with_that_one_line(
 def test_a_port_that_nothing_listens_at_is_told_at_the_endpoint(tmp_path: Path) -> None:
     (line,) = faults(tmp_path, {}, endpoint="https://192.168.1.120:8443")
     assert line.startswith("endpoint: the API server listens at port 6443, and clients look for it at https://192.168")
+
+
+def test_an_extension_that_waits_for_its_configuration_is_warned_of_where_it_has_none(tmp_path: Path) -> None:
+    def told(files: dict[str, str]) -> list[str]:
+        refused, warned = refused_and_warned(tmp_path, files, images__default__extensions=["siderolabs/lldpd"])
+        return [line for line in (*refused, *warned) if "lldpd" in line]
+
+    (line,) = told({})
+    assert "siderolabs/lldpd of the image default waits for a configuration, and the boot does not end" in line
+    assert "add a patch with an ExtensionServiceConfig named lldpd" in line
+    document = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: lldpd\nenvironment: [A=b]\n"
+    assert told({"all/70-x.yaml": document}) == []
 
 
 def test_there_is_a_mutation_for_every_check() -> None:

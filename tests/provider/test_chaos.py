@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 
 from kubeapi import DrainError, KubernetesError
-from lab.machine import Machine
 from provider.configuring import configure, let_pods_come
 from provider.refused import Refused
 from talosapi import NotReady, TalosError
-from tests.lab.machine.lab import Lab, until
+from talosapi.waiting import Patience
+from tests.lab.machine.lab import Lab, at_rest, until
 from tests.provider.test_configuring import changed, runs
 from tests.provider.test_ending import End
 from tests.provider.test_killed import killed
@@ -74,13 +74,14 @@ class Configuration(Way):
     async def go(self) -> None:
         text = changed(self, self.version)
         await configure(self.release, text, self.lab.credentials(), self.said.append)
+        await let_pods_come(self.release, self.lab.credentials(), Patience(timeout=self.release.timeout))
 
     async def converge(self) -> None:
         """What a next run does, whose gate waits for the machine."""
         await until(partial(at_rest, self.machine), "it is back")
         self.release = replace(self.release, timeout=LONG)
         if runs(self, self.version):
-            await let_pods_come(self.release, self.lab.credentials(), self.said.append)
+            await let_pods_come(self.release, self.lab.credentials(), Patience())
         else:
             await self.go()
         assert runs(self, self.version) and await self.left_on_the_node() == []
@@ -94,12 +95,6 @@ class Replacement(End):
         await self.go()
         assert not await self.has_a_node()
         await self.joins_again()
-
-
-def at_rest(machine: Machine) -> bool:
-    session = machine.session
-    etcd = session.etcd if session else None
-    return session is not None and session.stage in {"running", "maintenance"} and (etcd is None or etcd.healthy)
 
 
 async def mended(lab: Lab, name: str) -> None:

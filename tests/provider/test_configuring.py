@@ -14,12 +14,19 @@ from components.rollout import Rollout
 from provider.configuring import configure, let_pods_come
 from talosapi import TalosError
 from talosapi.waiting import Patience
-from tests.lab.machine.lab import Lab, until
+from tests.lab.machine.lab import Lab, at_rest, until
 from tests.provider.test_upgrade import PLANES, SCHEMATIC, Way
 from tests.stack.rehearsal import CHECKOUT
 from topology import load
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest.fixture(autouse=True)
+def without_an_engine(monkeypatch: pytest.MonkeyPatch) -> None:
+    for kind in ("resource", "error"):
+        monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
+    monkeypatch.setattr(turns, "LOOK", Patience(timeout=0.5))
 
 
 def changed(way: Way, value: str) -> str:
@@ -36,10 +43,11 @@ def runs(way: Way, value: str) -> bool:
 @pytest.mark.parametrize("name", ["w1", "cp2"])
 async def test_it_is_there_after_one_reboot_and_nothing_is_left_behind(cluster: Lab, name: str) -> None:
     way = Way(cluster, name)
-    await configure(way.release, changed(way, "one"), way.lab.credentials(), way.said.append)
+    await may_be_applied(way, changed(way, "one"))
     assert runs(way, "one")
     assert way.happened("reboot") == 1
     assert await way.left_on_the_node() == []
+    await until(lambda: way.happened("kubelet-joined") and at_rest(way.machine), "it is back")
 
 
 async def test_a_run_that_was_cut_short_leaves_a_cordon_that_the_next_one_takes_back(cluster: Lab) -> None:
@@ -51,7 +59,7 @@ async def test_a_run_that_was_cut_short_leaves_a_cordon_that_the_next_one_takes_
         await task
     await until(lambda: way.happened("kubelet-joined"), "it is back")
     assert "unschedulable" in await way.left_on_the_node()
-    await let_pods_come(way.release, way.lab.credentials(), way.said.append)
+    assert await let_pods_come(way.release, way.lab.credentials(), Patience())
     assert await way.left_on_the_node() == []
     assert runs(way, "two")
 
@@ -83,10 +91,22 @@ async def may_be_applied(way: Way, text: str) -> None:
     await cast(Any, gates.before_update)[-1](args)
 
 
+async def test_one_after_which_the_machine_is_sick_gets_on_record_and_leaves_no_cordon(cluster: Lab) -> None:
+    """The gate lets the apply follow, so that taking the patch back is a change again."""
+    way = Way(cluster, "w1")
+    gate = asyncio.create_task(may_be_applied(way, changed(way, "wrong")))
+    with cluster.clock.held():
+        await until(lambda: way.machine.session and way.machine.session.stage == "rebooting", "its way down")
+        cluster.faults.set("w1", "hangs", stage=1)
+    await gate
+    assert runs(way, "wrong") and not at_rest(way.machine) and await way.left_on_the_node() == []
+    cluster.faults.clear("w1")
+    await until(lambda: at_rest(way.machine), "it is back")
+
+
 async def test_the_next_run_waits_for_a_machine_that_still_goes_down_and_lets_pods_come(
     cluster: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(turns, "LOOK", Patience(timeout=0.5))
     way, said = Way(cluster, "w1"), list[str]()
     monkeypatch.setattr(pulumi.log, "info", said.append)
     text = changed(way, "four")

@@ -177,6 +177,11 @@ async def test_a_refresh_sees_the_cordon_of_a_killed_run_though_the_machine_runs
     assert await differs() == ["unfinished"]
     await way.go()
     assert await differs() == []
+    nodes = (await api(cluster)).nodes
+    await nodes.patch("w1", {"spec": {"unschedulable": True}})
+    seen = await ReleaseResource().read(wanted, Call(cluster.credentials, print))
+    await nodes.patch("w1", {"spec": {"unschedulable": None}})
+    assert seen["cordoned"] and changed({**wanted, **seen}, wanted) == [], "that of a person is seen, and stays"
 
 
 async def test_a_staged_upgrade_is_installed_by_the_boot(cluster: Lab) -> None:
@@ -216,6 +221,8 @@ async def test_an_image_that_is_not_there_is_named_and_nothing_is_changed(cluste
         await way.go()
     cluster.faults.clear("w1")
     assert (way.happened("reboot"), await way.left_on_the_node()) == (0, [])
+    await way.go()
+    assert way.machine.version == way.version
 
 
 async def test_an_image_is_pulled_again_where_the_connection_breaks(cluster: Lab) -> None:

@@ -132,7 +132,7 @@ def upgraded_through_kills(living: Rehearsal, every: int) -> int:
 
 
 def test_an_upgrade_of_talos_stops_at_a_budget_and_goes_on_when_there_is_room(living: Rehearsal) -> None:
-    """To another schematic of the same version. The API and the pods are there all the while."""
+    """To another schematic of the same version. The API and the pods are there all the while, a kill included."""
     before = len(living.journal())
     pinned(living, "lab-worker-01")
     with watched(living):
@@ -146,6 +146,9 @@ def test_an_upgrade_of_talos_stops_at_a_budget_and_goes_on_when_there_is_room(li
         pinned(living)
         del living.topology["rollout"]
         living.save()
+        stopped = len(living.journal())
+        assert kill_when(living, lambda seen: "installed" in seen.events[stopped:])
+        recover(living)
         living.up()
     assert extensions(living) == [["iscsi-tools", "qemu-guest-agent", "util-linux-tools"]] * 5
     entries = living.journal()[before:]
@@ -180,6 +183,23 @@ def test_a_control_plane_is_replaced_and_the_api_stays(living: Rehearsal) -> Non
         where = ("--project", str(living.project), "--stack", "lab")
         living.command(sys.executable, "-m", "cli", "replace", "lab-controlplane-02", *where, "--yes")
     assert living.steps() == {}
+
+
+def test_a_worker_that_retires_is_reset_only_when_its_pods_have_gone(living: Rehearsal) -> None:
+    name, before = "lab-worker-02", len(living.journal("reset"))
+    living.fault(name, "budget-at-zero")
+    living.topology["rollout"] = {"drain": {"timeout": 5}}
+    living.node(name)["retire"] = True
+    living.save()
+    where = ("--project", str(living.project), "--stack", "lab")
+    said = living.command(sys.executable, "-m", "cli", "reset", name, *where, "--yes", fails=True)
+    assert f"{name}: pods are still on it" in said and not living.journal("reset")[before:]
+    living.clear(name, "budget-at-zero")
+    del living.topology["rollout"]
+    living.save()
+    with watched(living, stopping=0):
+        living.up()
+    assert [each["machine"] for each in living.journal("reset")[before:]] == [name]
 
 
 def manifests(**contents: Json) -> str:

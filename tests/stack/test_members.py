@@ -109,6 +109,22 @@ def test_a_control_plane_and_a_worker_leave_in_the_safe_order_though_the_run_is_
     is_settled(living)
 
 
+def test_a_dead_control_plane_that_retires_leaves_before_the_changes_that_wait_for_it(living: Rehearsal) -> None:
+    """No control plane may reboot, and none can join, while a member of etcd is missing."""
+    since, dead = len(living.journal()), "lab-controlplane-05"
+    living.power(dead, "off")
+    living.node(dead)["retire"] = True
+    living.topology["nodes"].append(node("lab-controlplane-06"))
+    living.patch("node/lab-controlplane-02/70-env.yaml", "machine: {env: {WHO: two}}\n")
+    living.save()
+    assert f"{dead} (127.0.10.15): retires and does not answer, so it leaves before anything changes" in living.up()
+    assert left(living, since) == [("etcd-left", dead)]
+    did = {(each["event"], each["machine"]) for each in living.journal()[since:]}
+    assert {("etcd-voting", "lab-controlplane-06"), ("reboot", "lab-controlplane-02")} <= did
+    without(living, dead)
+    is_settled(living)
+
+
 @pytest.mark.exhaustive
 def test_a_machine_is_replaced_by_one_command(living: Rehearsal) -> None:
     since, configured = len(living.journal()), len(living.journal("configuration"))
@@ -122,7 +138,7 @@ def test_a_machine_is_replaced_by_one_command(living: Rehearsal) -> None:
 @pytest.mark.parametrize(
     ("name", "event", "dead"),
     [
-        ("lab-controlplane-05", "etcd-left", True),
+        ("lab-controlplane-06", "etcd-left", True),
         ("lab-controlplane-04", "etcd-left", False),
         ("lab-controlplane-03", "reset", False),
         ("lab-worker-02", "reset", False),

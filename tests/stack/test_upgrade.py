@@ -19,6 +19,7 @@ pytestmark = pytest.mark.stack
 CONTROL_PLANES = ["lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03"]
 WORKERS = ["lab-worker-01", "lab-worker-02"]
 MACHINES = sorted([*CONTROL_PLANES, *WORKERS])
+TAILSCALE = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_ROUTES=10.0.0.0/8]\n"
 
 
 @pytest.fixture(scope="module")
@@ -85,9 +86,17 @@ def nothing_is_left_behind(living: Rehearsal) -> None:
 def test_another_minor_version_goes_to_control_planes_one_at_a_time_and_then_to_workers(living: Rehearsal) -> None:
     """By the call that what runs has: Talos 1.12 installs and reboots in one. The run is killed on the way.
 
-    The Kubernetes API answers all the while, but for a call or two that are under way on a control plane that stops.
+    An image that one machine cannot pull stops it before the first. The image has a new extension, whose service
+    waits for a configuration. The Kubernetes API answers all the while, but for a call or two that are under way on
+    a control plane that stops.
     """
+    living.topology["images"]["default"]["extensions"].append("siderolabs/tailscale")
+    living.patch("all/80-tailscale.yaml", TAILSCALE)
     before = want(living, "v1.13.10")
+    living.fault("lab-worker-02", "image-missing")
+    assert "lab-worker-02 (127.0.10.22): cannot pull 127.0.10.2:8443/metal-installer/" in living.up(fails=True)
+    living.clear("lab-worker-02", "image-missing")
+    assert not installed(living, before)
     with beside(living, "tests.stack.probing") as probes:
         assert kill_when(living, lambda seen: seen.events[before:].count("installed") >= 2)
         recover(living)
@@ -147,19 +156,6 @@ def test_a_configuration_that_only_a_boot_takes_into_use_gets_one_and_others_are
     living.up()
     assert sorted(order_of_reboots(living.journal()[before:])) == CONTROL_PLANES
     nothing_is_left_behind(living)
-
-
-@pytest.mark.exhaustive
-def test_a_missing_image_is_found_before_the_first_machine_changes(living: Rehearsal) -> None:
-    version = living.topology["versions"]["talos"]
-    living.fault("lab-worker-02", "image-missing")
-    before = want(living, "v1.14.5")
-    said = living.up(fails=True)
-    living.clear("lab-worker-02", "image-missing")
-    assert "lab-worker-02 (127.0.10.22): cannot pull 127.0.10.2:8443/metal-installer/" in said
-    assert not installed(living, before)
-    want(living, version)
-    assert living.steps() == {}
 
 
 @pytest.mark.exhaustive

@@ -219,6 +219,13 @@ class Lab:
         return self.journal.events(event, machine)
 
 
+def at_rest(machine: Machine) -> bool:
+    """Whether it is through with its boot."""
+    session = machine.session
+    etcd = session.etcd if session else None
+    return session is not None and session.stage in {"running", "maintenance"} and (etcd is None or etcd.healthy)
+
+
 def insecure() -> ssl.SSLContext:
     """TLS that asks for nothing and shows nothing."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
