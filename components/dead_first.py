@@ -1,47 +1,34 @@
-"""A control plane that retires leaves at the end of a run. One that is dead leaves first: all else waits for it."""
-
-import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+"""A control plane that retires leaves at the end of a run. If it is dead, every gate would wait for its member."""
 
 import pulumi
 
-from components.lifecycle import control_planes, end_of
-from components.turns import LOOK
-from talosapi import Credentials
+from components.lifecycle import control_planes, task
+from provider import machine
+from talosapi import Credentials, NotReady, TalosError
 from talosapi.conditions import ANSWERS
-from talosapi.waiting import label, not_ready
-from topology import KubeadmNode, Node, Topology
+from talosapi.waiting import Patience, label, not_ready
+from topology import Node, Topology
+
+_SILENCE = 30.0
+"""Seconds without an answer after which it is not waited for; at most a quarter of the time of a wait."""
 
 
-class DeadFirst:
-    """Owns that this is done once a run. The end of its membership later finds nothing left to do."""
+async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> None:
+    """Take the member of a control plane that retires out of etcd now, if the machine is silent.
 
-    def __init__(
-        self,
-        topology: Topology,
-        leaving: Sequence[Node | KubeadmNode],
-        credentials: Callable[[], Awaitable[Credentials]],
-    ) -> None:
-        """Ask nobody yet; ``leaving`` are the control planes that go in this run."""
-        self._topology = topology
-        self._retiring = [node for node in leaving if isinstance(node, Node)]
-        self._credentials = credentials
-        self._gone: asyncio.Task[None] | None = None
+    The rest of its end stays where it is. Where the arithmetic refuses, that is a warning: a change of this run may be
+    what mends the others.
+    """
+    from provider.seat import EtcdSeat  # a preview asks no machine
 
-    async def gone(self) -> None:
-        """Wait until etcd has no member that retires and does not answer. Raises Refused."""
-        if self._retiring:
-            self._gone = self._gone or asyncio.create_task(self._remove())
-            await asyncio.shield(self._gone)
-
-    async def _remove(self) -> None:
-        from provider.ending import end  # a preview asks no machine
-        from provider.membership import Membership
-
-        topology, credentials = self._topology, await self._credentials()
-        silent = await not_ready([(node, [ANSWERS]) for node in self._retiring], credentials, patience=LOOK)
-        for node in self._retiring:
-            if node.name in silent:
-                pulumi.log.info(f"{label(node)}: retires and does not answer, so it leaves before anything changes")
-                membership = Membership.of(end_of(topology, node, control_planes(topology.controlplanes)))
-                await end(membership, credentials, pulumi.log.info)
+    patience = Patience(timeout=min(_SILENCE, topology.rollout.timeout / 4))
+    leaving = machine.Task(**machine.task(task(topology, node, control_planes(topology.controlplanes))))
+    async with patience.fleet(credentials) as fleet:
+        seat = EtcdSeat(leaving, fleet, patience)
+        if not await seat.taken() or not await not_ready([(node, [ANSWERS])], credentials, patience=patience):
+            return
+        pulumi.log.info(f"{label(node)}: retires and does not answer, so it leaves etcd before anything changes")
+        try:
+            await seat.be_removed()
+        except (NotReady, TalosError) as error:
+            pulumi.log.warn(f"{error}; it stays a member for now")

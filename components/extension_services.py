@@ -2,41 +2,55 @@
 
 from dataclasses import replace
 
-from machinery import parse_configuration
+from machinery import Configuration, parse_configuration
 from talosapi import ApplyMode, Credentials, TalosError
 from talosapi.conditions import Unmet
 from talosapi.errors import SILENT
 from talosapi.waiting import Patience, label, until_met
 from topology import Node
 
-_KIND = "ExtensionServiceConfig"
+_KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 
 
-async def configure_extensions(node: Node, wanted: str, credentials: Credentials, patience: Patience) -> None:
-    """Add those ExtensionServiceConfig documents of the ``wanted`` configuration whose names the machine has not.
+async def configure_extensions(
+    node: Node, wanted: str, recorded: str, credentials: Credentials, patience: Patience
+) -> None:
+    """Give a machine the configurations of services and the kernel modules that are ``wanted`` and not ``recorded``.
 
-    Nothing else changes, and a service that is not there yet reads nothing. Raises NotReady and TalosError.
+    Nothing else changes. Raises NotReady and TalosError.
     """
-    if _KIND not in wanted:
+    if not any(word in wanted for word in (*_KINDS, "modules:")):
         return
-    whole = parse_configuration(wanted)
 
     async def give() -> Unmet | None:
         try:
             client = await fleet.client(node)
-            texts = await client.machine_configurations()
+            version, texts = (await client.version()).tag, await client.machine_configurations()
             kept = texts.get("persistent", texts["v1alpha1"])
-            has = {each.name for each in parse_configuration(kept, lenient=True).of_kind(_KIND)}
-            if new := tuple(each for each in whole.of_kind(_KIND) if each.name not in has):
-                patience.report(f"{label(node)}: gets the {_KIND} of {', '.join(each.name for each in new)} first")
+            has = parse_configuration(kept, version)
+            ready = with_extensions(has, parse_configuration(wanted), parse_configuration(recorded))
+            if ready != has:
+                patience.report(f"{label(node)}: gets what the services of its extensions wait for")
                 mode = ApplyMode.NO_REBOOT if kept == texts["v1alpha1"] else ApplyMode.STAGED
-                parts = (kept.removesuffix("\n"), replace(whole, documents=new).text)
-                await client.apply("\n---\n".join(parts), mode=mode)
+                await client.apply(ready.text, mode=mode)
         except TalosError as error:
             if error.code not in SILENT:
                 raise
-            return Unmet(error.message, error.cure, "it to take the configuration of its extensions")
+            return Unmet(error.message, error.cure, "it to take what its extensions wait for")
         return None
 
     async with patience.fleet(credentials) as fleet:
         await until_met(node, give, patience)
+
+
+def with_extensions(has: Configuration, wanted: Configuration, recorded: Configuration) -> Configuration:
+    """Return what a machine ``has`` with the same; what an earlier try gave it gives way to what is wanted now."""
+    known = {each.id for each in recorded.documents}
+    new = {each.id: each for each in wanted.documents if each.kind in _KINDS and each.id not in known}
+    documents = {each.id: each.copy() for each in has.documents} | new
+    loaded = {each["name"] for each in has.find("machine", "kernel", "modules") or ()}
+    modules = wanted.v1alpha1["machine"].get("kernel", {}).get("modules", ())
+    if missing := [each for each in modules if each["name"] not in loaded]:
+        machine = documents["v1alpha1", ""].values["machine"]
+        machine.setdefault("kernel", {}).setdefault("modules", []).extend(missing)
+    return replace(has, documents=tuple(documents.values()))

@@ -83,8 +83,13 @@ class Membership(pulumi.CustomResource):
         self, topology: Topology, provisioned: ProvisionedNode, planes: ControlPlanes, opts: pulumi.ResourceOptions
     ) -> None:
         """Take from the topology how it would end; ``planes`` are those that stay."""
-        node = topology.node(provisioned.name)
-        properties = {**end_of(topology, node, planes), "address": provisioned.address}
+        node, reset = topology.node(provisioned.name), topology.rollout.reset
+        properties = {
+            **task(topology, node, planes),
+            "address": provisioned.address,
+            "systemLabelsToWipe": list(reset.system_labels_to_wipe),
+            "reboot": reset.reboot,
+        }
         super().__init__(f"{PACKAGE}:index:Membership", node.name, properties, opts)
 
 
@@ -131,13 +136,6 @@ def task(topology: Topology, machine: Node | KubeadmNode, planes: ControlPlanes)
         "drainTimeout": rollout.drain.timeout,
         "goOnUndrained": rollout.drain.on_timeout == "continue",
     }
-
-
-def end_of(topology: Topology, node: Node, planes: ControlPlanes) -> dict[str, Any]:
-    """Return how the membership of a node ends, for the resource and for the gates."""
-    reset = topology.rollout.reset
-    labels = list(reset.system_labels_to_wipe)
-    return {**task(topology, node, planes), "systemLabelsToWipe": labels, "reboot": reset.reboot}
 
 
 def way_of(topology: Topology, node: Node, schematic: str, planes: ControlPlanes) -> dict[str, Any]:

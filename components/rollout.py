@@ -14,7 +14,7 @@ import pulumi
 
 from components.before_taking_over import BeforeTakingOver
 from components.before_upgrade import BeforeUpgrade
-from components.dead_first import DeadFirst
+from components.dead_first import remove_dead_member
 from components.extension_services import configure_extensions
 from components.lifecycle import control_planes, way_of
 from components.living import configuration_in
@@ -53,7 +53,7 @@ class Rollout:
     ) -> None:
         """Plan nothing yet; ``schematics`` are the ids by node, ``credentials`` is the os:admin identity.
 
-        ``leaving`` are control planes that retire at the end of the run: until then they are members like all others.
+        ``leaving`` are control planes that retire at the end of the run: until then they are members, unless dead.
         ``record`` says what was applied, and how far a move from kubeadm has come.
         """
         record = record or Record()
@@ -69,10 +69,12 @@ class Rollout:
         self._before_taking_over = BeforeTakingOver(
             topology, self._planes, self._credentials, self._patience, record.departures
         )
-        self._dead_first = DeadFirst(topology, leaving, self._credentials)
+        self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
+        self._dead_removed: asyncio.Task[None] | None = None
         self._upgrades_began = False
         self._configurations: Mapping[str, pulumi.Output[str]] = {}
         self._cordoned: dict[str, Callable[[], Awaitable[bool]]] = {}
+        self._were_ready: set[str] = set()  # before the reboot for their configuration
         self._votes: dict[str, AsyncExitStack] = {}
         self._ends: list[pulumi.Resource] = []
         self._living: asyncio.Task[bool | None] | None = None
@@ -156,20 +158,31 @@ class Rollout:
 
     async def _services_can_start(self, node: Node) -> None:
         """The configuration follows the upgrade, but a boot does not end before each extension has its own."""
-        if wanted := self._configurations.get(node.name):
-            await configure_extensions(node, await wanted.future() or "", await self._credentials(), self._patience)
+        wanted, applied = self._configurations.get(node.name), self._applied.get(node.name)
+        if wanted and applied:
+            text = await wanted.future() or ""
+            await configure_extensions(node, text, applied.text, await self._credentials(), self._patience)
 
     async def _no_control_plane_leaves(self) -> None:
         """Wait until those that are replaced have left: two that go at the same time could be one too many.
 
         A machine that joins does not wait for that: the next one leaves only when it votes.
         """
-        await self._dead_first.gone()
+        await self._no_dead_member_retires()
         await asyncio.gather(*(resource.urn.future() for resource in self._ends))
+
+    async def _no_dead_member_retires(self) -> None:
+        """Once a run, before its first turn."""
+        if self._retiring:
+            credentials = await self._credentials()
+            if self._dead_removed is None:
+                remove = remove_dead_member(self._topology, self._retiring, credentials)
+                self._dead_removed = asyncio.create_task(remove)
+            await asyncio.shield(self._dead_removed)
 
     async def _machine_changes(self, args: pulumi.ResourceHookArgs) -> None:
         if await self.living() is not False:
-            await self._dead_first.gone()
+            await self._no_dead_member_retires()
             await self._turns.begin(self._topology.node(args.name), spared=self._spends_the_vote)
         self._leave_to_the_provider(self._topology.node(args.name))
 
@@ -185,7 +198,7 @@ class Rollout:
     async def _joining(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         if await self.living():
-            await self._dead_first.gone()
+            await self._no_dead_member_retires()
             await self._turns.begin(node, partial(self._first_configuration, args), joins=True)
         else:
             await self._answers(node)
@@ -246,9 +259,15 @@ class Rollout:
 
     async def _changed(self, args: pulumi.ResourceHookArgs) -> None:
         await self._provider_is_done(args.name)
-        await self._turns.finish(self._topology.node(args.name))
-        if (let_pods_come := self._cordoned.pop(args.name, None)) and not await let_pods_come():
-            pulumi.log.warn(f"{args.name}: may still be cordoned; `kubectl uncordon {args.name}` lets pods come again")
+        try:
+            await self._turns.finish(self._topology.node(args.name), ready=args.name in self._were_ready)
+        finally:
+            await self._uncordoned(args.name)
+
+    async def _uncordoned(self, name: str) -> None:
+        """Take a cordon back for which there was no Kubernetes API before the apply."""
+        if (let_pods_come := self._cordoned.pop(name, None)) and not await let_pods_come():
+            pulumi.log.warn(f"{name}: may still be cordoned; `kubectl uncordon {name}` lets pods come again")
 
     async def _failed(self, args: pulumi.ErrorHookArgs) -> bool:
         await self._provider_is_done(args.name)
@@ -327,10 +346,11 @@ class Rollout:
         credentials = await self._credentials()
         if boots:
             pulumi.log.info(f"{label(node)}: its configuration needs a reboot: {', '.join(boots)}")
-            await configure(release, text, credentials, pulumi.log.info)
+            if await configure(release, text, credentials, pulumi.log.info):
+                self._were_ready.add(node.name)
         # Without a reboot the API is not waited for: this configuration may be what mends it.
         if not await let_pods_come(release, credentials, self._patience if boots else LOOK):
-            self._cordoned[node.name] = partial(let_pods_come, release, credentials, self._patience)
+            self._cordoned[node.name] = partial(let_pods_come, release, credentials, LOOK)
 
     async def _boots(self, node: Node, configuration: str) -> list[str] | None:
         """Return the places of a configuration that need a reboot of the machine; None where that cannot be known.

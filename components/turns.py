@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 
 from talosapi import Credentials, NotReady, etcd
 from talosapi.cluster import wait_member, wait_others
-from talosapi.conditions import WORKER, control_plane, unless_in_maintenance
+from talosapi.conditions import READY, WORKER, control_plane, unless_in_maintenance
 from talosapi.fleet import Fleet
 from talosapi.quorum import Step
 from talosapi.waiting import Patience, not_ready, wait
@@ -97,12 +97,17 @@ class Turns:
             self.end(node, failed=True)
             raise
 
-    async def finish(self, node: Node) -> None:
-        """Give the turn back once the machine is healthy again, if it has one. Raises NotReady."""
+    async def finish(self, node: Node, *, ready: bool = False) -> None:
+        """Give the turn back, if the machine has one, once it is healthy again. Raises NotReady.
+
+        ``ready``: Talos has to say so too, which it does only of a Node that is ready.
+        """
         if node.name not in self._changing:
             return
         try:
             await self._is_back(node)
+            if ready:
+                await wait([(node, [READY])], await self._credentials(), patience=self._patience)
         except BaseException:
             self.end(node, failed=True)
             raise

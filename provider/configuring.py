@@ -9,8 +9,8 @@ from talosapi.results import Stage
 from talosapi.waiting import CLOSELY, Patience, Report
 
 
-async def configure(release: Release, configuration: str, credentials: Credentials, report: Report) -> None:
-    """Let the machine keep the configuration, empty it, and reboot it; `let_pods_come` follows.
+async def configure(release: Release, configuration: str, credentials: Credentials, report: Report) -> bool:
+    """Let the machine keep the configuration, empty it, and reboot it; return whether it was well before.
 
     It is done when the machine has rebooted, well or not: a configuration that makes it sick has to get on record, or
     taking it back would be no change. A machine that is not well is not drained, for its configuration may be what
@@ -21,10 +21,12 @@ async def configure(release: Release, configuration: str, credentials: Credentia
         down = GoingDown(release, MachineNode(release, fleet, patience), credentials, fleet, patience)
         client = await fleet.client(release.machine)
         boot, status = await client.boot_id(), await client.machine_status()
-        async with down.spared(empty=status.stage is Stage.RUNNING and status.ready):
+        is_well = status.stage is Stage.RUNNING and status.ready
+        async with down.spared(empty=is_well):
             await down.keeps(configuration)
             await down.reboot(boot)
         await down.until_rebooted(boot)
+    return is_well
 
 
 async def let_pods_come(release: Release, credentials: Credentials, patience: Patience) -> bool:

@@ -25,7 +25,7 @@ class Machine:
     def of(node: "Node") -> "Machine":
         """Take a node of a topology, or one of the machines that kubeadm set up."""
         kind = Machine if getattr(node, "has_talos", True) else KubeadmMachine
-        return kind(node.name, str(node.address))
+        return kind(node.name, str(node.address), getattr(node, "retire", False))
 
 
 @dataclass(frozen=True)

@@ -1,14 +1,15 @@
 """Looking at one machine and its Node until it says what has to be known."""
 
+from dataclasses import replace
+
 from provider.marker import Marker
 from provider.node import MachineNode, state_of
 from provider.refused import Refused
 from provider.release import Release
 from provider.steps import Seen
 from talosapi import Client, Code, NotReady, TalosError
-from talosapi.conditions import Unmet, in_maintenance
+from talosapi.conditions import READY, Unmet, in_maintenance
 from talosapi.fleet import Fleet
-from talosapi.results import MachineStatus, Stage
 from talosapi.waiting import Patience, label, until_met
 from versioning import Contract, read_version
 
@@ -52,17 +53,11 @@ class Observer:
 
     async def until_it_runs(self) -> None:
         """Wait until the machine is through with its boot and says that it is ready."""
-        waiting_for = "it to run and be ready"
+        way_back = "if a new release is at fault, `talosctl rollback` there, then `up --refresh`"
 
         async def look() -> Unmet | None:
-            try:
-                status = await (await self._client()).machine_status()
-            except TalosError as error:
-                return Unmet(error.message, error.cure, waiting_for)
-            if status.stage is Stage.RUNNING and status.ready:
-                return None
-            cure = f"`talosctl -n {self._machine.address} dmesg` says how far it is; if a new release is at fault,"
-            return Unmet(_told(status), f"{cure} `talosctl rollback` there, then `up --refresh`", waiting_for)
+            unmet = await READY.unmet(self._fleet, self._machine)
+            return unmet and replace(unmet, cure=f"{unmet.cure}; {way_back}")
 
         await until_met(self._machine, look, self._patience)
 
@@ -102,8 +97,3 @@ class Observer:
 
     async def _client(self) -> Client:
         return await self._fleet.client(self._machine)
-
-
-def _told(status: MachineStatus) -> str:
-    reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
-    return f"it is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")

@@ -155,7 +155,7 @@ class _Upgrade:
     async def _upgrade_out_of(self, boot: str) -> None:
         self._began = True
         await self._node.note(Marker(Phase.UPGRADING, boot, self._release.image))
-        loss = self._release.accept_quorum_loss and len(self._release.control_planes) == 2
+        loss = self._release.accept_quorum_loss and sum(not each.retire for each in self._release.control_planes) == 2
 
         def upgrade(client: Client) -> Awaitable[str]:
             image, timeout = self._release.image, self._release.timeout

@@ -9,7 +9,7 @@ from http import HTTPStatus
 from talosapi import clocks, kubernetes
 from talosapi.errors import Code, CredentialsError, TalosError
 from talosapi.fleet import Fleet, Machine
-from talosapi.results import EtcdMember, Stage
+from talosapi.results import EtcdMember, MachineStatus, Stage
 
 
 @dataclass(frozen=True)
@@ -98,12 +98,23 @@ async def _booted(fleet: Fleet, machine: Machine) -> Unmet | None:
         raise
     if status.stage is Stage.RUNNING:
         return None
-    reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
-    seen = f"it is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
+    seen = _told(status)
     with contextlib.suppress(TalosError):
-        if "etcd" in reasons and (await (await fleet.client(machine)).etcd_status()).is_learner:
+        if "etcd" in seen and (await (await fleet.client(machine)).etcd_status()).is_learner:
             return Unmet(f"{seen}, and its member is a learner that does not vote yet", _etcd_cure(machine))
     return Unmet(seen, f"`talosctl -n {machine.address} services` and `... dmesg` say how far it is")
+
+
+async def _ready(fleet: Fleet, machine: Machine) -> Unmet | None:
+    status = await (await fleet.client(machine)).machine_status()
+    if status.stage is Stage.RUNNING and status.ready:
+        return None
+    return Unmet(_told(status), f"`talosctl -n {machine.address} dmesg` says how far it is")
+
+
+def _told(status: MachineStatus) -> str:
+    reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
+    return f"it is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
 
 
 async def _time_synchronised(fleet: Fleet, machine: Machine) -> Unmet | None:
@@ -188,6 +199,7 @@ def _etcd_cure(machine: Machine) -> str:
 
 ANSWERS = Condition("its machine API to answer with the cluster's certificate", _answers)
 BOOTED = Condition("it to have booted", _booted)
+READY = Condition("it to run and be ready", _ready)
 TIME = Condition("its time to be synchronised", _time_synchronised)
 ETCD = _service_healthy("etcd")
 KUBERNETES = Condition("the Kubernetes API on it to be ready", _kubernetes_ready)

@@ -19,9 +19,8 @@ _MODULES = {
 }
 """Kernel modules that Talos itself does not have, and the extensions of which any one brings them."""
 _FROM = {module: extensions for modules, extensions in _MODULES.items() for module in modules.split()}
-_NAMED_ALIKE = ("bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier")
-_WAITING = {name: name for name in _NAMED_ALIKE} | {"multipath-tools": "multipathd"}
-"""Extensions whose service depends on a configuration, with its name: as in siderolabs/extensions 1.10 to 1.14."""
+_WAITING = ("bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier")
+"""Extensions whose service of the same name depends on a configuration: as in siderolabs/extensions 1.10 to 1.14."""
 
 
 def has_the_extensions_that_it_needs(final: Final) -> Iterator[Finding]:
@@ -38,10 +37,10 @@ def configures_the_services_that_wait(final: Final) -> Iterator[Finding]:
     """An extension whose service waits for an ExtensionServiceConfig has one: Talos does not end its boot without."""
     image = final.topology.image_of(final.node)
     configured = {document.name for document in final.configuration.of_kind("ExtensionServiceConfig")}
-    for extension, service in _WAITING.items():
-        if image.has(extension) and service not in configured:
+    for extension in _WAITING:
+        if image.has(extension) and extension not in configured:
             message = f"siderolabs/{extension} of the image {final.node.image} waits for a configuration"
-            cure = f"add a patch with an ExtensionServiceConfig named {service}, or take the extension out"
+            cure = f"add a patch with an ExtensionServiceConfig named {extension}, or take the extension out"
             yield final.finding(f"{message}, and the boot does not end without", cure)
 
 

@@ -22,7 +22,7 @@ REFUSED = [case for case in CASES if case.get("talosctl_validate") not in ("ok",
 NOT_MADE = [case for case in CASES if "error" in case and "endpoint" not in case["name"]]
 """A wrong endpoint is the topology's affair."""
 
-EXTENSIONS = ["siderolabs/nut-client", "siderolabs/nvidia-open-gpu-kernel-modules-lts"]
+EXTENSIONS = {"nut-client": "siderolabs/nut-client", "nvidia": "siderolabs/nvidia-open-gpu-kernel-modules-lts"}
 """What the cases' kernel modules and services come with."""
 
 HAZARDS: dict[str, tuple[str, str]] = {
@@ -61,7 +61,9 @@ def topology(case: dict[str, Any]) -> Topology:
                 "interface": "eth0",
                 **_networks_said_by_patches(case),
             },
-            "images": {"default": {"extensions": EXTENSIONS}},
+            "images": {
+                "default": {"extensions": [name for word, name in EXTENSIONS.items() if word in str(case["patches"])]}
+            },
             "platform": {"kind": "bare-metal"},
             "nodes": nodes,
         }

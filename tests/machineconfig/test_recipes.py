@@ -30,7 +30,6 @@ from tests.oracle.library import ask
 PAGE = PATCHES.parent / "docs" / "recipes.md"
 _BLOCK = re.compile(r"```yaml\n(.*?)```", re.DOTALL)
 _FIRST = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
-_IMAGES = {"default": {"extensions": ["siderolabs/drbd", "siderolabs/tailscale"]}}
 _VERSIONS = {"v1.11": OLD, "v1.13": raw()["versions"], "v1.14": IN_DOCUMENTS}
 _CONTRACTS = {
     ", up to contract v1.13": ("v1.11", "v1.13"),
@@ -51,7 +50,8 @@ class Recipe:
     @property
     def changes(self) -> dict[str, Any]:
         """The stack that it is tried on."""
-        return {**BARE_METAL, "images": _IMAGES, "versions": _VERSIONS[self.contract]}
+        extensions = [f"siderolabs/{name}" for name in ("drbd", "tailscale") if name in self.text]
+        return {**BARE_METAL, "images": {"default": {"extensions": extensions}}, "versions": _VERSIONS[self.contract]}
 
 
 def recipes() -> Iterator[Recipe]:

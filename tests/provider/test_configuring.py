@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+from collections.abc import Awaitable, Callable
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -11,8 +13,9 @@ import yaml
 
 from components import turns
 from components.rollout import Rollout
+from lab.machine import status
 from provider.configuring import configure, let_pods_come
-from talosapi import TalosError
+from talosapi import NotReady, TalosError
 from talosapi.waiting import Patience
 from tests.lab.machine.lab import Lab, at_rest, until
 from tests.provider.test_upgrade import PLANES, SCHEMATIC, Way
@@ -43,11 +46,11 @@ def runs(way: Way, value: str) -> bool:
 @pytest.mark.parametrize("name", ["w1", "cp2"])
 async def test_it_is_there_after_one_reboot_and_nothing_is_left_behind(cluster: Lab, name: str) -> None:
     way = Way(cluster, name)
-    await may_be_applied(way, changed(way, "one"))
+    is_back = await may_be_applied(way, changed(way, "one"))
     assert runs(way, "one")
     assert way.happened("reboot") == 1
     assert await way.left_on_the_node() == []
-    await until(lambda: way.happened("kubelet-joined") and at_rest(way.machine), "it is back")
+    await is_back()
 
 
 async def test_a_run_that_was_cut_short_leaves_a_cordon_that_the_next_one_takes_back(cluster: Lab) -> None:
@@ -74,11 +77,12 @@ async def test_a_disk_that_is_full_leaves_the_machine_and_its_node_as_they_were(
     assert await way.left_on_the_node() == []
 
 
-async def may_be_applied(way: Way, text: str) -> None:
-    """Wait at the gate that a run of the whole program has before it gives a machine its configuration."""
+async def may_be_applied(way: Way, text: str, timeout: int = 600) -> Callable[[], Awaitable[None]]:
+    """Wait at the gate that a run has before it gives a machine its configuration; return the gate after that."""
     lab, names = way.lab, (*PLANES, "w1")
     raw = yaml.safe_load((CHECKOUT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
     raw["network"] |= {"nodes": f"{lab.network}.0/24", "vip": lab.vip}
+    raw["rollout"] = {"timeout": timeout}
     disk = raw["nodes"][0]["installDisk"]
     raw["nodes"] = [
         {"name": name, "role": "controlplane" if name in PLANES else "worker", "installDisk": disk}
@@ -89,6 +93,7 @@ async def may_be_applied(way: Way, text: str) -> None:
     gates = rollout.configuration_gates(pulumi.ResourceHook("told", lambda _: None))
     args: Any = SimpleNamespace(name=way.machine.name, new_inputs={"machineConfigurationInput": text})
     await cast(Any, gates.before_update)[-1](args)
+    return partial(cast(Any, gates.after_update)[-1], args)
 
 
 async def test_one_after_which_the_machine_is_sick_gets_on_record_and_leaves_no_cordon(cluster: Lab) -> None:
@@ -102,6 +107,19 @@ async def test_one_after_which_the_machine_is_sick_gets_on_record_and_leaves_no_
     assert runs(way, "wrong") and not at_rest(way.machine) and await way.left_on_the_node() == []
     cluster.faults.clear("w1")
     await until(lambda: at_rest(way.machine), "it is back")
+
+
+async def test_a_node_that_was_ready_before_has_to_be_so_again_before_the_next_one_changes(
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    way = Way(cluster, "w1")
+    await until(lambda: way.machine.session and not status.unmet(way.machine.session), "it is ready")
+    with monkeypatch.context() as patch:
+        patch.setattr("lab.machine.kubelet.servers", lambda _: [])  # as behind a wrong proxy
+        is_back = await may_be_applied(way, changed(way, "cut-off"), timeout=10)
+        with pytest.raises(NotReady, match=r"for it to run and be ready; last seen: it is running \(nodeReady"):
+            await is_back()
+    await until(lambda: way.happened("kubelet-joined"), "it is back")
 
 
 async def test_the_next_run_waits_for_a_machine_that_still_goes_down_and_lets_pods_come(

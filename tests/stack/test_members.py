@@ -117,7 +117,9 @@ def test_a_dead_control_plane_that_retires_leaves_before_the_changes_that_wait_f
     living.topology["nodes"].append(node("lab-controlplane-06"))
     living.patch("node/lab-controlplane-02/70-env.yaml", "machine: {env: {WHO: two}}\n")
     living.save()
-    assert f"{dead} (127.0.10.15): retires and does not answer, so it leaves before anything changes" in living.up()
+    assert (
+        f"{dead} (127.0.10.15): retires and does not answer, so it leaves etcd before anything changes" in living.up()
+    )
     assert left(living, since) == [("etcd-left", dead)]
     did = {(each["event"], each["machine"]) for each in living.journal()[since:]}
     assert {("etcd-voting", "lab-controlplane-06"), ("reboot", "lab-controlplane-02")} <= did
