@@ -9,9 +9,6 @@ from talosapi.conditions import ANSWERS
 from talosapi.waiting import Patience, label, not_ready
 from topology import Node, Topology
 
-_SILENCE = 30.0
-"""Seconds without an answer after which it is not waited for; at most a quarter of the time of a wait."""
-
 
 async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> None:
     """Take the member of a control plane that retires out of etcd now, if the machine is silent.
@@ -19,9 +16,10 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     The rest of its end stays where it is. Where the arithmetic refuses, that is a warning: a change of this run may be
     what mends the others.
     """
-    from provider.seat import EtcdSeat  # a preview asks no machine
+    from provider.ending import silence  # a preview asks no machine
+    from provider.seat import EtcdSeat
 
-    patience = Patience(timeout=min(_SILENCE, topology.rollout.timeout / 4))
+    patience = Patience(timeout=silence(topology.rollout.timeout))
     leaving = machine.Task(**machine.task(task(topology, node, control_planes(topology.controlplanes))))
     async with patience.fleet(credentials) as fleet:
         seat = EtcdSeat(leaving, fleet, patience)

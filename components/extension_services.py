@@ -21,6 +21,7 @@ async def configure_extensions(
     """
     if not any(word in wanted for word in (*_KINDS, "modules:")):
         return
+    new, old = parse_configuration(wanted), parse_configuration(recorded)
 
     async def give() -> Unmet | None:
         try:
@@ -28,7 +29,7 @@ async def configure_extensions(
             version, texts = (await client.version()).tag, await client.machine_configurations()
             kept = texts.get("persistent", texts["v1alpha1"])
             has = parse_configuration(kept, version)
-            ready = with_extensions(has, parse_configuration(wanted), parse_configuration(recorded))
+            ready = with_extensions(has, new, old)
             if ready != has:
                 patience.report(f"{label(node)}: gets what the services of its extensions wait for")
                 mode = ApplyMode.NO_REBOOT if kept == texts["v1alpha1"] else ApplyMode.STAGED

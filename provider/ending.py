@@ -36,6 +36,11 @@ boots as it was.
 _one_at_a_time = asyncio.Lock()
 
 
+def silence(timeout: float) -> float:
+    """Return the seconds without an answer after which a machine is taken to be dead, where waits last ``timeout``."""
+    return min(_SILENCE, timeout / 4)
+
+
 async def end(membership: Membership, credentials: Credentials, report: Report) -> None:
     """End it, wherever an earlier run left it. Raises Refused."""
     async with at_work(membership.timeout, credentials, report) as (fleet, patience):
@@ -145,7 +150,7 @@ class _Ending:
             return Unmet("no answer, but Kubernetes says that its Node is ready", cure, "it to answer")
         # One that did not leave etcd boots as it was, also where it would have been switched off.
         comes_back = bool(self._reset_under) and (self._membership.reboot or member)
-        longest = self._patience.timeout / 2 if comes_back else min(_SILENCE, self._patience.timeout / 4)
+        longest = self._patience.timeout / 2 if comes_back else silence(self._patience.timeout)
         if silent < longest:
             what = "it to come back from its reset" if comes_back else "it to answer"
             return Unmet("no answer", "look at its console", what)
