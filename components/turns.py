@@ -15,7 +15,7 @@ from topology import KubeadmNode, MachineType, Node, Topology
 
 Gate = Callable[[Node], Awaitable[None]]
 LOOK = Patience(timeout=5)
-"""How long is looked for what is there: a living cluster, machines that are sick."""
+"""How long is looked for what is there, such as machines that are sick."""
 
 LATE = 15
 """How many seconds a healthy machine waits for a sick one to come, which may have no change of its own."""

@@ -314,6 +314,16 @@ async def test_the_first_configuration_of_a_machine_waits_for_nobody_before_the_
             await only(hooks)(SimpleNamespace(name=node.name))
 
 
+@pytest.mark.parametrize(("said", "living"), [(None, True), (False, False)])
+async def test_a_cluster_on_record_lives_unless_all_its_control_planes_say_no(
+    health: Health, said: bool | None, living: bool
+) -> None:
+    """Otherwise its workers would not wait for control planes that were slow to answer."""
+    health.living = said
+    rollout = Rollout(stack(), {}, pulumi.Output.from_input(Credentials(b"", b"", b"")), record=Record(lives=True))
+    assert await rollout.living() is living
+
+
 @pytest.mark.parametrize(("living", "free"), [(False, True), (None, False), (True, False)])
 async def test_a_change_waits_unless_the_cluster_surely_does_not_live(
     health: Health, living: bool | None, free: bool

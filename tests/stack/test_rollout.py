@@ -116,6 +116,22 @@ def test_one_that_reboots_late_is_waited_for_and_an_api_that_drops_every_third_c
     assert sorted(one_at_a_time(seen)) == CONTROL_PLANES
 
 
+@pytest.mark.exhaustive
+def test_control_planes_that_are_slow_to_answer_still_come_before_workers(living: Rehearsal) -> None:
+    before = len(living.journal("configuration"))
+    for name in CONTROL_PLANES:
+        living.fault(name, "delay", seconds=150)  # one and a half real ones
+    living.patch("all/92-maps.yaml", "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n")
+    with started(living) as up:
+        try:
+            eventually(lambda: len(living.journal("configuration")) > before, within=600, what="a first change")
+        finally:
+            for name in CONTROL_PLANES:
+                living.clear(name, "delay")
+        assert up.wait(LONGEST_RUN) == 0, output_of(living).read_text()
+    assert sorted(entry["machine"] for entry in living.journal("configuration")[before:][:3]) == CONTROL_PLANES
+
+
 def test_a_control_plane_that_never_comes_back_stops_the_run_and_the_next_one(living: Rehearsal) -> None:
     living.topology["rollout"] = {"timeout": 8}
     living.save()
