@@ -1,6 +1,6 @@
 """``python -m tests.stack.heirs KUBECONFIG STOP``: uses what a cluster's owner had before it moved, all the time.
 
-That is an old kubeconfig, a Secret and a service account's token, through the endpoint, five times a second.
+That is an old kubeconfig, a Secret and a service account's token, through the endpoint, once a second.
 """
 
 import asyncio
@@ -17,7 +17,7 @@ from tests.stack.beside import arguments, ready
 SECRETS = "/api/v1/namespaces/default/secrets"
 TOKEN = "/api/v1/namespaces/default/serviceaccounts/default/token"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
-EVERY, LONGEST = 0.2, 10.0  # seconds
+EVERY, LONGEST = 1.0, 10.0  # seconds
 STOPS = (None, HTTPStatus.SERVICE_UNAVAILABLE)
 
 

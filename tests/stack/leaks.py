@@ -6,7 +6,9 @@ is found too. What is found is told by the name of the secret and the place, nev
 
 import base64
 import binascii
+import io
 import json
+import os
 import re
 import threading
 from collections.abc import Iterable, Iterator, Mapping
@@ -120,19 +122,22 @@ class Processes:
     def _watch(self) -> None:
         known: set[tuple[str, bytes]] = set()
         while not self._over.wait(LOOK_EVERY):
-            for entry in Path("/proc").iterdir():
-                if not entry.name.isdigit():
-                    continue
+            for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - paths would take most of the time
                 with suppress(OSError):  # ended meanwhile, or another user's
-                    arguments = (entry / "cmdline").read_bytes()
-                    if (entry.name, arguments) not in known:
-                        known.add((entry.name, arguments))
+                    arguments = _of_process(pid, "cmdline")
+                    if (pid, arguments) not in known:
+                        known.add((pid, arguments))
                         name = arguments.partition(b"\0")[0].decode(errors="replace")
                         self.seen[arguments] = f"the arguments of {name}"
-                        environment = (entry / "environ").read_bytes()
+                        environment = _of_process(pid, "environ")
                         if PROGRAM in arguments:
                             environment = OF_THE_HOST.sub(b"", environment)
                         self.seen[environment] = f"the environment of {name}"
+
+
+def _of_process(pid: str, part: str) -> bytes:
+    with io.FileIO(f"/proc/{pid}/{part}") as file:
+        return file.readall()
 
 
 def _marked(value: Any, name: str) -> Iterator[tuple[str, Any]]:

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from lab.machine.kubernetes.arguments import NOTICING
 from snapshots.keys import new_identity, recipient_of
 from tests.stack.killing import output_of, started
 from tests.stack.leaks import files, leaks, secrets_of
@@ -22,12 +23,11 @@ _KEEPALIVED = re.compile(r"waiting for keepalived to let \S+ go")
 
 def configuration() -> Json:
     """Return what kubeadm is told beside the defaults: Nodes of machines that are off are not ready soon."""
-    arguments = {"node-monitor-grace-period": "8s", "node-monitor-period": "1s"}
     return {
         "apiVersion": "kubeadm.k8s.io/v1beta4",
         "kind": "ClusterConfiguration",
         "apiServer": {"certSANs": ["localhost", "127.0.0.1"]},
-        "controllerManager": {"extraArgs": [{"name": name, "value": value} for name, value in arguments.items()]},
+        "controllerManager": {"extraArgs": [{"name": name, "value": value} for name, value in NOTICING.items()]},
     }
 
 

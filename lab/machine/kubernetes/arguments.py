@@ -12,8 +12,8 @@ from lab.machine.kubernetes.files import API_PORT, Files
 if TYPE_CHECKING:
     from lab.machine.session import Session
 
-_GRACE = "8s"
-"""How long a Node may be silent. Its machine is 20 times as fast as a real one, whose 50 s would be long here."""
+NOTICING = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
+"""When a Node counts as silent: sooner than after the usual 50 s, but not because this computer is busy."""
 _BESIDE = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
 """Arguments that name files of the machine, which a simulated one does not have."""
 
@@ -77,8 +77,7 @@ def controller_manager(session: "Session", files: Files) -> dict[str, str]:
         "controllers": "*,tokencleaner",
         "kubeconfig": kubeconfig,
         "leader-elect": "true",
-        "node-monitor-grace-period": _GRACE,
-        "node-monitor-period": "1s",
+        **NOTICING,
         "profiling": "false",
         "root-ca-file": files("accepted-cas.crt"),
         "service-account-private-key-file": files("service-account.key"),

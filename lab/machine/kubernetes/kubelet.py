@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import contextlib
+import time
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
@@ -20,6 +21,8 @@ from lab.machine.pki import Pair, client_context
 from lab.machine.web import Answer, Client
 
 _BEAT = 1.0  # real seconds between two looks: the API server keeps real time
+_REPORT = 4.0
+"""Real seconds after which it says again that it lives. Each time is a write to etcd, and most of what a lab costs."""
 _JSON = {"content-type": "application/json"}
 _MERGE = {"content-type": "application/strategic-merge-patch+json"}
 _SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
@@ -40,6 +43,8 @@ class PodlessKubelet:
         self._started = ""
         self._client: Client | None = None
         self._headers: dict[str, str] = {}
+        self._reported: dict[str, Any] = {}
+        self._report_at = 0.0
         self._has_network = False  # a pod has brought one, as Cilium's does
 
     @property
@@ -108,14 +113,20 @@ class PodlessKubelet:
             self._client = Client(client_context(authority, Pair(base64.b64decode(certificate), pem)))
 
     async def _register(self) -> bool:
-        """Make the Node if it is not there, and say how it is; false where no API server takes it."""
+        """Make the Node if it is not there, and say how it is if that is new or due; false where nobody takes it."""
         node = self._own_node()
         path = f"/api/v1/nodes/{self._host.name}"
         status = node["status"] | {"conditions": [self._condition()], "capacity": _ROOM, "allocatable": _ROOM}
+        if self.joined and status == self._reported and time.monotonic() < self._report_at:
+            return True
         answer = await self._ask(f"{path}/status", "PATCH", {"status": status}, _MERGE)
         if answer and answer.status == 404:
             answer = await self._ask("/api/v1/nodes", "POST", node | {"status": status})
-        return answer is not None and answer.status in (200, 201)
+        if answer is None or answer.status not in (200, 201):
+            return False
+        self._reported, self._report_at = status, time.monotonic() + _REPORT
+        await self._renew()
+        return True
 
     def _own_node(self) -> dict[str, Any]:
         """The Node as a kubelet may make it: the labels of roles are an administrator's."""
@@ -130,9 +141,8 @@ class PodlessKubelet:
         return {"type": "Ready", "status": str(ready), "reason": reason, "lastHeartbeatTime": self._started}
 
     async def _beat(self) -> None:
-        await self._renew()
-        name = self._host.name
-        listed = await self._ask(f"/api/v1/pods?fieldSelector=spec.nodeName={name}")
+        # From the API server's cache, as a watch would have them: any other list asks etcd.
+        listed = await self._ask(f"/api/v1/pods?resourceVersion=0&fieldSelector=spec.nodeName={self._host.name}")
         pods = listed.json().get("items", []) if listed and listed.status == 200 else []
         for pod in pods:
             metadata = pod["metadata"]
@@ -143,7 +153,7 @@ class PodlessKubelet:
             self._has_network = self._has_network or _brings_network(pod)
             if not _is_ready(pod):
                 await self._ask(f"{path}/status", "PATCH", {"status": _running(pod, self._host.address)}, _MERGE)
-        if listed:
+        if listed and listed.status == 200:
             await self._mirror({pod["metadata"]["name"]: pod["metadata"].get("annotations") or {} for pod in pods})
         if self._controller:
             await self._controller.look(pods, self._ask, network=self.ready)
