@@ -27,12 +27,12 @@ lock: setup ## lock the Python packages again, after a change in pyproject.toml
 	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" pyproject.toml -o requirements.txt
 	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" --extra dev pyproject.toml -o requirements-dev.txt
 
-# More than cores: while one whole stack waits for its machines, another works.
-WORKERS ?= 4
+# One more than two cores: while one whole stack waits for its machines, another works. With more, all wait for a core.
+WORKERS ?= 3
 
 .PHONY: test
 test: setup tools library kubernetes linters wheels ## every test, the whole stacks with the real engine in the lab too
-	@$(BIN)/python -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(TESTS)
+	@$(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder $(TESTS)
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-exhaustive

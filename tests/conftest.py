@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 import pytest_asyncio
 from hypothesis import settings
+from xdist.remote import Producer
+from xdist.scheduler import LoadFileScheduling
 
 if TYPE_CHECKING:
     from tests.lab.machine.lab import Lab
@@ -20,6 +22,25 @@ _COUNTED = {
     "steps": "steps of chaos, each round of them with nothing left to do at its end",
 }
 """What tests count, by the name of the property."""
+_REAL_KUBERNETES = (
+    "tests/lab/machine/test_kubernetes.py",
+    "tests/stack/test_kubernetes.py",
+    "tests/stack/test_takeover.py",
+    "tests/stack/test_takeover_held_up.py",
+)
+"""The files in which CI starts real API servers. Such a lab takes most of a core while it waits: two starve on two."""
+
+
+class _OneKubernetesAtATime(LoadFileScheduling):
+    """A worker gets whole files, whose tests share their lab, and one worker gets all with a real Kubernetes."""
+
+    def _split_scope(self, nodeid: str) -> str:
+        file = super()._split_scope(nodeid)
+        return _REAL_KUBERNETES[0] if file in _REAL_KUBERNETES else file
+
+
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadFileScheduling:
+    return _OneKubernetesAtATime(config, log)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
@@ -47,11 +68,11 @@ def pytest_collection_finish() -> None:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave the long tests out, or run them after what they build on: the tests before them on the same cluster.
 
-    Whole stacks come first, so that no worker is left alone with one at the end.
+    Long things come first, so that no worker is left alone with one at the end.
     """
     if "exhaustive" not in config.option.markexpr:
         items[:] = [item for item in items if "exhaustive" not in item.keywords]
-        items.sort(key=lambda item: item.get_closest_marker("stack") is None)
+        items.sort(key=_place)
         return
     long = set[Path]()
     for item in reversed(items):
@@ -60,6 +81,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
                 long.add(item.path)
             elif item.path in long:
                 item.add_marker("exhaustive")
+
+
+def _place(item: pytest.Item) -> tuple[bool, bool, bool]:
+    """A real Kubernetes, the other whole stacks, chaos with its three clusters at once, and then all that is short."""
+    file = item.nodeid.partition("::")[0]
+    return file not in _REAL_KUBERNETES, item.get_closest_marker("stack") is None, file.startswith("tests/chaos/")
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

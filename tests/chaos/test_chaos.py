@@ -41,6 +41,7 @@ def test_every_round_ends_with_nothing_left_to_do_and_no_invariant_broken(
             record_property("steps", re.findall(r"==> (\d+) steps: ", ended.stdout)[0])
 
 
+@pytest.mark.exhaustive
 def test_so_does_every_round_with_the_engine(tmp_path: Path, record_property: Callable[[str, object], None]) -> None:
     with campaign(Cluster(tmp_path), SEEDS[0], print) as chaos:
         record_property("steps", chaos.run(STEPS["engine"]))

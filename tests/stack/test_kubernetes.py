@@ -185,6 +185,7 @@ def test_a_control_plane_is_replaced_and_the_api_stays(living: Rehearsal) -> Non
     assert living.steps() == {}
 
 
+@pytest.mark.exhaustive
 def test_a_worker_that_retires_is_reset_only_when_its_pods_have_gone(living: Rehearsal) -> None:
     name, before = "lab-worker-02", len(living.journal("reset"))
     living.fault(name, "budget-at-zero")

@@ -35,8 +35,6 @@ THERE_BEFORE = {"bare-metal"}
 """Where nobody makes or deletes machines."""
 PROVIDERS = {"scaleway": "scaleway://instance/fr-par-1"}
 """What a cloud controller manager tells Kubernetes of each machine, where there is one."""
-SAMPLE = "scaleway"
-"""The platform on which CI sees a whole life; `make test-exhaustive` sees one on each."""
 NETWORK = """kind: DaemonSet
 apiVersion: apps/v1
 metadata: { name: network, namespace: kube-system }
@@ -157,7 +155,7 @@ def end(rehearsal: Rehearsal, kind: str) -> None:
 
 @pytest.mark.stack
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("kind", sorted({*PLATFORMS} - {SAMPLE}))
+@pytest.mark.parametrize("kind", sorted({*PLATFORMS} - {"scaleway"}))  # test_staging.py kills its runs
 def test_a_first_run_that_is_killed_goes_on_and_an_edit_changes_one_machine_after_the_other(
     rehearsal: Rehearsal, kind: str
 ) -> None:
@@ -175,9 +173,8 @@ def test_a_first_run_that_is_killed_goes_on_and_an_edit_changes_one_machine_afte
 
 
 @pytest.mark.stack
-@pytest.mark.parametrize(
-    "kind", [pytest.param(kind, marks=[] if kind == SAMPLE else [pytest.mark.exhaustive]) for kind in PLATFORMS]
-)
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("kind", PLATFORMS)
 def test_a_cluster_runs_pods_at_once_is_upgraded_through_a_kill_and_ends_clean(
     rehearsal: Rehearsal, kind: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -140,6 +140,7 @@ def test_an_older_copy_can_be_taken_though_the_state_can_be_read(stored: Rehears
     assert stored.steps() == {}
 
 
+@pytest.mark.exhaustive
 def test_a_bucket_with_versions_gives_the_one_before(stored: Rehearsal) -> None:
     assert versions(stored, "keep").returncode == 0
     stored.patch("all/90-change.yaml", CHANGE.format("third"))

@@ -184,6 +184,7 @@ def test_a_machine_that_comes_back_with_what_it_ran_is_named_and_no_other_is_cha
     nothing_is_left_behind(living)
 
 
+@pytest.mark.exhaustive
 def test_what_somebody_did_by_hand_is_seen_by_a_refresh_and_brought_back(living: Rehearsal) -> None:
     """One machine got another Talos, and one was reset; `talos-stacks diff` names the command."""
     name, version = "lab-worker-01", living.topology["versions"]["talos"]
