@@ -10,7 +10,8 @@ from talosapi import Credentials, NotReady
 from talosapi.waiting import Patience
 from topology import KubeadmNode, Node
 
-_LOOK = Patience(timeout=15)
+_LOOK = Patience(timeout=60)
+"""The control planes share the time, and a slow one must have enough of it."""
 
 
 async def refuse_gone_back(

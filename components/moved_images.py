@@ -2,21 +2,22 @@
 
 import pulumi
 
-from components.turns import LOOK
 from talosapi import Credentials, TalosError
 from talosapi.components import images
-from talosapi.waiting import label
+from talosapi.waiting import Patience, label
 from topology import Node
 
 
-async def refuse_moved_images(node: Node, applied: str, wanted: str, credentials: Credentials) -> None:
+async def refuse_moved_images(
+    node: Node, applied: str, wanted: str, credentials: Credentials, patience: Patience
+) -> None:
     """Raise ``pulumi.RunError`` where a machine has an image that neither configuration has.
 
     The apply would change all components at once, by any number of minor versions. A machine that cannot say what it
     has is left to the apply, which may be what mends it.
     """
     try:
-        async with LOOK.fleet(credentials) as fleet:
+        async with patience.fleet(credentials) as fleet:
             running = await (await fleet.client(node)).machine_configuration()
     except TalosError:
         return

@@ -47,7 +47,7 @@ class Order:
         """Return what a release depends on: a worker's waits for what the control planes do before Kubernetes."""
 
         async def dependencies() -> Sequence[pulumi.Resource]:
-            if not node.is_controlplane and await self._rollout.living():
+            if await self._follows_control_planes(node):
                 last = self._releases if await self._moves() else self._applied
                 await self._control_planes_have(last)
                 await self._queue_for_upgrade(node, earlier, until=last[node.name])
@@ -63,12 +63,19 @@ class Order:
         """
 
         async def dependencies() -> Sequence[pulumi.Resource]:
-            if not node.is_controlplane and await self._rollout.living():
+            if await self._follows_control_planes(node):
                 await self._control_planes_have(self._applied)
                 await self._queue_for_change(node, earlier)
             return [*earlier, self._kubernetes] if self._kubernetes and await self._moves() else list(earlier)
 
         return self._waiting(dependencies, earlier)
+
+    async def _follows_control_planes(self, node: Node) -> bool:
+        """A worker of a living cluster does. Where the control planes do not say whether it lives, the state does."""
+        if node.is_controlplane:
+            return False
+        living = await self._rollout.living()
+        return self._record.lives if living is None else living
 
     async def _control_planes_have(self, resources: ByNode) -> None:
         await _made(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)

@@ -61,7 +61,7 @@ class Rollout:
         record = record or Record()
         to_come = {node.name for node in topology.nodes if topology.move} - record.joined
         self._topology = topology
-        self._record = record
+        self._applied = record.nodes
         self._planes = (*topology.controlplanes, *leaving)
         self._schematics = schematics
         self._secret = credentials
@@ -160,7 +160,7 @@ class Rollout:
 
     async def _services_can_start(self, node: Node) -> None:
         """The configuration follows the upgrade, but a boot does not end before each extension has its own."""
-        wanted, applied = self._configurations.get(node.name), self._record.nodes.get(node.name)
+        wanted, applied = self._configurations.get(node.name), self._applied.get(node.name)
         if wanted and applied:
             text = await wanted.future() or ""
             await configure_extensions(node, text, applied.text, await self._credentials(), self._patience)
@@ -234,7 +234,7 @@ class Rollout:
 
         The machine is asked too, because undoing an edit by hand could reboot it.
         """
-        applied = self._record.nodes.get(node.name)
+        applied = self._applied.get(node.name)
         if applied is None or not applied.differs_by_installer_only(await configuration_in(args.new_inputs)):
             return False
         try:
@@ -290,7 +290,7 @@ class Rollout:
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("the cluster is healthy", healthy)])
 
     async def living(self) -> bool | None:
-        """Look once a run whether etcd exists: None when none says yes, not all say no, and none is on record.
+        """Look once a run whether etcd exists: None when not all control planes say and none says yes.
 
         A first configuration is held up by yes only: machines of a new cluster are still booting. A change passes
         freely on no only: a cluster that cannot be reached may live. One that is taken over does, whatever it says,
@@ -305,8 +305,7 @@ class Rollout:
 
     async def _look(self) -> bool | None:
         patience = Patience(timeout=min(_FIRST_LOOK, self._patience.timeout))
-        said = (await etcd.existence(self._planes, await self._credentials(), patience=patience)).yes
-        return True if said is None and self._record.lives else said
+        return (await etcd.existence(self._planes, await self._credentials(), patience=patience)).yes
 
     async def _answers(self, node: Node) -> bool:
         """Wait for the machine itself, as the provider would without a word; say if it has no configuration yet."""
@@ -336,8 +335,8 @@ class Rollout:
         from provider.release import Release
 
         is_new, text = await self._answers(node), await configuration_in(args.new_inputs)
-        if not is_new and not self._topology.move and (applied := self._record.nodes.get(node.name)):
-            await refuse_moved_images(node, applied.text, text, await self._credentials())
+        if not is_new and not self._topology.move and (applied := self._applied.get(node.name)):
+            await refuse_moved_images(node, applied.text, text, await self._credentials(), self._patience)
         if self._topology.rollout.apply_mode not in _REBOOTING:
             return
         boots = await self._boots(node, text)

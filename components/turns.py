@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 
@@ -10,7 +11,7 @@ from talosapi.cluster import wait_member, wait_others
 from talosapi.conditions import READY, WORKER, control_plane, unless_in_maintenance
 from talosapi.fleet import Fleet
 from talosapi.quorum import Step
-from talosapi.waiting import Patience, not_ready, wait
+from talosapi.waiting import Pace, Patience, not_ready, wait
 from topology import KubeadmNode, MachineType, Node, Topology
 
 Gate = Callable[[Node], Awaitable[None]]
@@ -193,10 +194,16 @@ class Turns:
         return await asyncio.shield(self._sick[role])
 
     async def sick_among(self, nodes: Sequence[Node]) -> frozenset[str]:
-        """Look now, and return the names of those that are not healthy."""
+        """Look now, and return the names of those that are not healthy.
+
+        The sick pass gates, so one that is only slow must not count: each gets one more look, without a hurry.
+        """
         healthy = {"controlplane": control_plane(), "worker": (unless_in_maintenance(*WORKER),)}
         wanted = [(node, healthy[node.machine_type]) for node in nodes]
-        return frozenset(await not_ready(wanted, await self._credentials(), patience=LOOK))
+        credentials = await self._credentials()
+        late = await not_ready(wanted, credentials, patience=LOOK)
+        once = Patience(timeout=self._patience.timeout, attempts=1, pace=Pace(first=math.inf))
+        return frozenset(await not_ready([each for each in wanted if each[0].name in late], credentials, patience=once))
 
     async def _control_plane_may_change(self, node: Node) -> None:
         credentials, planes = await self._credentials(), self._topology.controlplanes

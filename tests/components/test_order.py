@@ -6,6 +6,7 @@ from typing import Any
 from unittest.mock import AsyncMock
 
 import pulumi
+import pytest
 
 from components.order import Order
 from components.record import Record, Running
@@ -32,3 +33,22 @@ async def test_two_batches_are_let_in_and_a_machine_that_was_replaced_does_not_q
     assert not third.done()
     made["second"].set()
     await asyncio.wait_for(third, 60)
+
+
+@pytest.mark.parametrize(
+    ("said", "on_record", "waits"),
+    [(True, False, True), (None, True, True), (None, False, False), (False, True, False)],
+)
+async def test_a_worker_waits_for_control_planes_that_were_too_slow_to_say_that_the_cluster_on_record_lives(
+    said: bool | None, on_record: bool, waits: bool
+) -> None:
+    plan, _ = unchecked_plan(stack(), CHECKOUT / "patches")
+    order = Order(plan, AsyncMock(living=AsyncMock(return_value=said)), Record(lives=on_record), {})
+    made = asyncio.Event()
+    plane: Any = SimpleNamespace(urn=SimpleNamespace(future=made.wait))
+    order.resources_are(releases={}, applied={node.name: plane for node in plan.topology.nodes})
+    worker = asyncio.ensure_future(pulumi.Output.from_input(order.release(plan.topology.workers[0])).future())
+    await settle()
+    assert worker.done() is not waits
+    made.set()
+    await asyncio.wait_for(worker, 60)

@@ -38,6 +38,7 @@ class Health:
     def __init__(self) -> None:
         self.lost: set[str] = set()
         self.ill: set[str] = set()
+        self.slow: set[str] = set()
         self.needed: set[str] = set()
         self.asked: list[str] = []
         self.stood_by: list[str] = []
@@ -58,7 +59,8 @@ class Health:
         self.stood_by.append(machine.name)
 
     async def not_ready(self, wanted: Any, credentials: Any, *, patience: Any) -> frozenset[str]:
-        return frozenset(machine.name for machine, _ in wanted if machine.name in self.ill)
+        late = self.ill | self.slow if patience is turns.LOOK else self.ill
+        return frozenset(machine.name for machine, _ in wanted if machine.name in late)
 
     async def wait_member(self, machine: Any, planes: Any, credentials: Any, **options: Any) -> None:
         await self._wait(machine)
@@ -205,6 +207,14 @@ async def test_a_sick_control_plane_has_the_first_turn_because_its_change_may_me
     await asyncio.gather(*tasks)
 
 
+async def test_a_control_plane_that_is_only_slow_waits_for_the_health_of_the_others(health: Health) -> None:
+    health.slow.add("lab-controlplane-01")
+    health.back.set()
+    (change,) = changes(stack(), "lab-controlplane-01")
+    await change.run()
+    assert health.stood_by == ["lab-controlplane-01"]
+
+
 async def test_a_sick_machine_that_has_no_change_is_not_waited_for_long(
     health: Health, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -312,16 +322,6 @@ async def test_the_first_configuration_of_a_machine_waits_for_nobody_before_the_
     for node in topology.nodes:
         for hooks in (gates.before_create, gates.after_create):
             await only(hooks)(SimpleNamespace(name=node.name))
-
-
-@pytest.mark.parametrize(("said", "living"), [(None, True), (False, False)])
-async def test_a_cluster_on_record_lives_unless_all_its_control_planes_say_no(
-    health: Health, said: bool | None, living: bool
-) -> None:
-    """Otherwise its workers would not wait for control planes that were slow to answer."""
-    health.living = said
-    rollout = Rollout(stack(), {}, pulumi.Output.from_input(Credentials(b"", b"", b"")), record=Record(lives=True))
-    assert await rollout.living() is living
 
 
 @pytest.mark.parametrize(("living", "free"), [(False, True), (None, False), (True, False)])

@@ -148,7 +148,7 @@ class PodlessKubelet:
             metadata = pod["metadata"]
             path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
             if metadata.get("deletionTimestamp"):
-                await self._ask(path, "DELETE", {"gracePeriodSeconds": 0})
+                await self._ask(path, "DELETE", {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}})
                 continue
             self._has_network = self._has_network or _brings_network(pod)
             if not _is_ready(pod):
