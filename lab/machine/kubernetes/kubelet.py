@@ -22,7 +22,7 @@ from lab.machine.web import Answer, Client
 
 _BEAT = 1.0  # real seconds between two looks: the API server keeps real time
 _REPORT = 4.0
-"""Real seconds after which it says again that it lives. Each time is a write to etcd, and most of what a lab costs."""
+"""Real seconds after which it says again that it lives. Each time is a write to every member of etcd."""
 _JSON = {"content-type": "application/json"}
 _MERGE = {"content-type": "application/strategic-merge-patch+json"}
 _SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
