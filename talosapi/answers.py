@@ -150,15 +150,18 @@ def passes_kernel_arguments(configuration: str) -> bool:
 
 
 def kubeconfig(archive: bytes) -> str | None:
-    """Return the text of the file kubeconfig in a tar.gz, None when there is no such thing in it."""
+    """Return the kubeconfig in a tar.gz, or None if that is not its first member.
+
+    Talos never closes the tar, so it has no padding and no end blocks: nothing after the first member can be read.
+    """
     try:
-        with tarfile.open(fileobj=io.BytesIO(archive), mode="r:gz") as tar:
-            member = tar.getmember("kubeconfig")
-            file = tar.extractfile(member)
-            if file is None or member.size > _LARGEST_KUBECONFIG:
+        with tarfile.open(fileobj=io.BytesIO(archive), mode="r|gz") as tar:
+            member = tar.next()
+            if member is None or member.name != "kubeconfig" or member.size > _LARGEST_KUBECONFIG:
                 return None
-            return file.read().decode()
-    except (tarfile.TarError, OSError, EOFError, KeyError, UnicodeDecodeError, zlib.error):
+            file = tar.extractfile(member)
+            return file.read().decode() if file else None
+    except (tarfile.TarError, OSError, EOFError, UnicodeDecodeError, zlib.error):
         return None
 
 

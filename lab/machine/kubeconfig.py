@@ -1,7 +1,6 @@
 """The Kubeconfig call: an administrator's kubeconfig, as a tar.gz with one file."""
 
 import gzip
-import io
 import tarfile
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
@@ -21,15 +20,15 @@ _LIFETIME = timedelta(days=365)
 
 
 async def kubeconfig(call: Call) -> AsyncIterator[Data]:
-    """Issue a client certificate and pack the file."""
+    """Issue a client certificate and pack the file in a tar without padding and end blocks, as Talos does.
+
+    Source: ``Kubeconfig`` in Talos's v1alpha1_server.go, and the recording kubeconfig-archive.json.
+    """
     control_plane_only(call, "kubeconfig")
     text = admin_kubeconfig(call.session.settings).encode()
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w") as archive:
-        entry = tarfile.TarInfo("kubeconfig")
-        entry.size, entry.mode = len(text), 0o600
-        archive.addfile(entry, io.BytesIO(text))
-    yield Data(bytes=gzip.compress(buffer.getvalue()))
+    entry = tarfile.TarInfo("kubeconfig")
+    entry.size, entry.mode = len(text), 0o600
+    yield Data(bytes=gzip.compress(entry.tobuf(tarfile.USTAR_FORMAT) + text))
 
 
 def admin_kubeconfig(settings: Settings) -> str:

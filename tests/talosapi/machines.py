@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import io
+import gzip
 import ssl
 import tarfile
 from collections.abc import AsyncIterator, Callable
@@ -285,9 +285,7 @@ def kubeconfig_text(ca: bytes, pair: Pair) -> str:
 
 
 def archive(text: str, name: str = "kubeconfig") -> bytes:
-    file = io.BytesIO()
-    with tarfile.open(fileobj=file, mode="w:gz") as tar:
-        entry = tarfile.TarInfo(name)
-        entry.size = len(text.encode())
-        tar.addfile(entry, io.BytesIO(text.encode()))
-    return file.getvalue()
+    """A tar.gz as Talos sends it: one header and the file, without padding or end blocks."""
+    entry = tarfile.TarInfo(name)
+    entry.size = len(text.encode())
+    return gzip.compress(entry.tobuf(tarfile.USTAR_FORMAT) + text.encode())

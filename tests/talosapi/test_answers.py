@@ -1,5 +1,9 @@
 """What a machine says of its image and of an installer."""
 
+import base64
+import json
+from pathlib import Path
+
 from talosapi import answers
 from talosapi.gen import lifecycle_pb2, resources_pb2
 from talosapi.results import Installed
@@ -28,3 +32,11 @@ def test_an_installer_is_known_by_its_exit_code_and_its_last_words() -> None:
 
 def test_an_installer_that_says_no_exit_code_did_not_end_well() -> None:
     assert answers.installed(progress("writing")) == Installed(None, ("writing",))
+
+
+def test_kubeconfig_is_read_from_the_unterminated_tar_of_real_talos():
+    recorded = json.loads((Path(__file__).parents[1] / "contract/recorded/v1.13/kubeconfig-archive.json").read_text())
+    text = answers.kubeconfig(base64.b64decode(recorded["answers"][0]["bytes"]))
+    assert text is not None
+    assert len(text) == recorded["file_length"]
+    assert "current-context: admin@" in text

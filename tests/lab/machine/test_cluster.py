@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import gzip
-import io
 import tarfile
 from typing import Any
 
@@ -98,10 +97,10 @@ async def test_the_api_server_refuses_strangers(cluster: Lab) -> None:
 
 async def test_the_kubeconfig_is_a_packed_file_for_the_endpoint(cluster: Lab) -> None:
     data = b"".join(chunk.bytes for chunk in await cluster.stream(cluster.named("cp2"), "Kubeconfig"))
-    with tarfile.open(fileobj=io.BytesIO(gzip.decompress(data))) as archive:
-        file = archive.extractfile("kubeconfig")
-        assert archive.getnames() == ["kubeconfig"] and file
-        assert f"https://{cluster.vip}:6443" in file.read().decode()
+    tar = gzip.decompress(data)
+    header, file = tarfile.TarInfo.frombuf(tar[:512], "utf-8", "strict"), tar[512:]
+    assert (header.name, header.size) == ("kubeconfig", len(file)), "Talos sends no padding and no end blocks"
+    assert f"https://{cluster.vip}:6443" in file.decode()
     with pytest.raises(GRPCError, match="kubeconfig is only available on control plane nodes"):
         await cluster.stream(cluster.named("w1"), "Kubeconfig")
 
