@@ -36,6 +36,15 @@ def version(message: machine_pb2.Version) -> results.Version:
     )
 
 
+def version_resource(spec: bytes) -> results.Version | None:
+    """Return the version in a Version resource, which has only the tag; None if the bytes hold no tag."""
+    try:
+        tag = resources_pb2.VersionSpec.FromString(spec).version
+    except DecodeError:
+        return None
+    return results.Version(tag=tag, arch="", platform="", mode="", rbac=False) if tag else None
+
+
 def applied(message: machine_pb2.ApplyConfiguration) -> results.Applied:
     """Return what became of a configuration; an unknown mode counts as AUTO."""
     known = {mode.value for mode in results.ApplyMode}

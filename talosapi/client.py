@@ -88,8 +88,18 @@ class Client:
         self._connection.close()
 
     async def version(self) -> Version:
-        """Ask which Talos runs; answered in maintenance mode too."""
-        response = await self._ask(self._machine.Version, Empty())
+        """Return the running Talos version, in maintenance mode too.
+
+        Before Talos 1.13, maintenance mode rejects the Version call. The tag then comes from the Version resource, and
+        the other fields are empty.
+        """
+        try:
+            response = await self._ask(self._machine.Version, Empty())
+        except TalosError as error:
+            if error.code is not Code.UNIMPLEMENTED:
+                raise
+            spec = await self._spec("runtime", "Versions.runtime.talos.dev", "version")
+            return self._readable(answers.version_resource(spec), "its version")
         return answers.version(self._connection.single(response.messages))
 
     async def hostname(self) -> str:

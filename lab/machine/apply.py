@@ -5,8 +5,9 @@ from typing import TYPE_CHECKING
 from grpclib import GRPCError, Status
 
 from lab.machine import releases
-from lab.machine.configuration import RefusedError, check, diff, needs_reboot
+from lab.machine.configuration import RefusedError, UnparsableError, check, diff, needs_reboot
 from lab.machine.dispatch import Call
+from lab.machine.maintenance import has_maintenance_service
 from lab.machine.roles import ADMIN
 from lab.machine.settings import Settings
 from talosapi.gen.machine_pb2 import (
@@ -29,7 +30,25 @@ async def apply_configuration(call: Call) -> ApplyConfigurationResponse:
     if session.applying.locked():
         raise GRPCError(Status.FAILED_PRECONDITION, "another apply configuration is already in progress")
     async with session.applying:
+        if has_maintenance_service(session):
+            return _apply_in_maintenance_service(session, call.request)
         return _apply(session, call)
+
+
+def _apply_in_maintenance_service(session: "Session", request: ApplyConfigurationRequest) -> ApplyConfigurationResponse:
+    """Apply at once in each mode that is accepted. The answer names no mode, so it reads as REBOOT."""
+    if request.mode not in (Request.AUTO, Request.REBOOT, Request.TRY):
+        name = Mode.Name(request.mode).lower().replace("_", "-")
+        raise GRPCError(
+            Status.UNIMPLEMENTED, f"apply configuration --mode='{name}' is not supported in maintenance mode"
+        )
+    text, settings, warnings = _checked(session, request)
+    if request.dry_run:
+        summary = "Dry run summary:\nNode is running in maintenance mode and does not have a config yet."
+        return _answer(Request.REBOOT, summary, warnings)
+    _note(session, settings, Request.NO_REBOOT, dry=False)
+    _take(session, request, Request.NO_REBOOT, text, settings)
+    return _answer(Request.REBOOT, "", warnings)
 
 
 def _apply(session: "Session", call: Call) -> ApplyConfigurationResponse:
@@ -65,7 +84,7 @@ def _checked(session: "Session", request: ApplyConfigurationRequest) -> tuple[st
         raise GRPCError(Status.INVALID_ARGUMENT, "the configuration is not UTF-8 text") from error
     except RefusedError as error:
         session.machine.record("configuration-refused")
-        raise GRPCError(Status.INVALID_ARGUMENT, str(error)) from error
+        raise _rejection(session, error) from error
     if not settings.complete and session.configured:
         raise GRPCError(
             Status.INVALID_ARGUMENT,
@@ -73,6 +92,14 @@ def _checked(session: "Session", request: ApplyConfigurationRequest) -> tuple[st
             "did you mean to patch the machine config instead?",
         )
     return text, settings, warnings
+
+
+def _rejection(session: "Session", error: RefusedError) -> GRPCError:
+    if not has_maintenance_service(session):
+        return GRPCError(Status.INVALID_ARGUMENT, str(error))
+    if isinstance(error, UnparsableError):
+        return GRPCError(Status.UNKNOWN, f"failed to parse config: {error}")
+    return GRPCError(Status.INVALID_ARGUMENT, f"configuration validation failed: {error}")
 
 
 def _mode(session: "Session", wanted: "Mode.ValueType", settings: Settings) -> "tuple[Mode.ValueType, str]":

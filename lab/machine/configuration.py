@@ -22,6 +22,10 @@ class RefusedError(Exception):
     """A configuration that the machine does not take; the text says why and holds no secret."""
 
 
+class UnparsableError(RefusedError):
+    """A configuration that is rejected before it is validated: it is not YAML, or has unknown keys."""
+
+
 def read(text: str) -> Settings:
     """A configuration that was taken before; raises RefusedError when it cannot be read."""
     try:
@@ -37,6 +41,9 @@ def check(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, 
     """
     try:
         configuration = parse_configuration(text, version)
+    except ConfigError as error:
+        raise UnparsableError(str(error)) from error
+    try:
         warnings = validate(configuration, mode, at_runtime=True)
     except ConfigError as error:
         raise RefusedError(str(error)) from error

@@ -12,6 +12,7 @@ from grpclib.const import Handler
 from grpclib.server import Stream
 
 from lab.machine import relay, releases
+from lab.machine.maintenance import check_maintenance_call, has_maintenance_service
 from lab.machine.roles import IMPERSONATOR, KNOWN, READER, ROLE_METADATA, may_call
 from talosapi.gen import cluster_grpc, cosi_grpc, image_grpc, lifecycle_grpc, machine_grpc, storage_grpc
 
@@ -113,10 +114,7 @@ async def _answer(
         nodes = None  # a machine that passes nothing on still answers for itself
     if nodes:
         return await _relay(session, path, nodes, "nodes" in metadata, chunks[0], roles, stream)
-    if not may_call(path, roles):
-        raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
-    if path.startswith(_NEWER) and releases.minor(session.entry.version) < releases.LIFECYCLE_SERVICE:
-        raise GRPCError(Status.UNIMPLEMENTED, f"unknown service {path.split('/')[1]}")
+    _admit(session, path, roles)
     if implementation is None:
         raise GRPCError(Status.UNIMPLEMENTED, f"method {path.rpartition('/')[2]} is not simulated")
     result = implementation(Call(session, chunks[0], roles, chunks))
@@ -125,6 +123,16 @@ async def _answer(
     async for message in result:
         await stream.send_message(message)
     return None
+
+
+def _admit(session: "Session", path: str, roles: frozenset[str]) -> None:
+    """Reject a call that this version does not serve in this mode, then one that the roles may not make."""
+    if has_maintenance_service(session):
+        check_maintenance_call(path)
+    elif path.startswith(_NEWER) and releases.minor(session.entry.version) < releases.LIFECYCLE_SERVICE:
+        raise GRPCError(Status.UNIMPLEMENTED, f"unknown service {path.split('/')[1]}")
+    elif not may_call(path, roles):
+        raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
 
 
 async def _relay(

@@ -2,6 +2,8 @@
 
 LIFECYCLE_SERVICE = 13
 """First minor version with LifecycleService and ImageService."""
+ONE_API = 13
+"""First minor version whose ordinary API serves maintenance mode too."""
 PRESERVE = 12
 """First minor version that asks nothing of etcd before an upgrade that preserves the machine's data."""
 APPLY_ONCE = 12

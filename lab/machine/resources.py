@@ -55,6 +55,11 @@ def _time_status(session: "Session") -> Iterator[Item]:
     yield Item("node", spec.SerializeToString(), json.dumps({"synced": synced, "epoch": 0, "syncDisabled": False}))
 
 
+def _version(session: "Session") -> Iterator[Item]:
+    tag = session.entry.version
+    yield Item("version", specs.VersionSpec(version=tag).SerializeToString(), json.dumps({"version": tag}))
+
+
 def _members(session: "Session") -> Iterator[Item]:
     world = session.machine.world
     for peer in world.peers(session.settings) if session.configured else ():
@@ -147,6 +152,7 @@ KINDS: tuple[Kind, ...] = (
     Kind("MachineTypes.config.talos.dev", "config", ("mt",), _machine_type, columns=(("Type", "{@}"),)),
     Kind("MachineStatuses.runtime.talos.dev", "runtime", ("ms",), _machine_status, columns=_STATUS),
     Kind("ExtensionStatuses.runtime.talos.dev", "runtime", ("extensions",), _extensions, columns=_EXTENSION),
+    Kind("Versions.runtime.talos.dev", "runtime", (), _version, columns=(("Version", "{.version}"),)),
     Kind("BootedEntries.talos.dev", "runtime", (), _booted_entry),
     Kind("BootIDs.runtime.talos.dev", "runtime", (), _boot_id, since=14),
     Kind("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),

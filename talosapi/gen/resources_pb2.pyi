@@ -330,6 +330,27 @@ class MachineStatusSpec(_message.Message):
 Global___MachineStatusSpec: _TypeAlias = MachineStatusSpec  # noqa: Y015
 
 @_typing.final
+class VersionSpec(_message.Message):
+    """runtime: Versions.runtime.talos.dev, id "version"."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VERSION_FIELD_NUMBER: _builtins.int
+    version: _builtins.str
+    def __init__(
+        self,
+        *,
+        version: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VersionSpec: _TypeAlias = VersionSpec  # noqa: Y015
+
+@_typing.final
 class TimeStatusSpec(_message.Message):
     """runtime: TimeStatuses.v1alpha1.talos.dev, id "node"."""
 
