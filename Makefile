@@ -31,7 +31,7 @@ lock: setup ## lock the Python packages again, after a change in pyproject.toml
 WORKERS ?= 3
 
 .PHONY: test
-test: setup tools library kubernetes linters wheels ## every test, the whole stacks with the real engine in the lab too
+test: setup tools library tested-kubernetes linters wheels ## every test, the whole stacks with the real engine in the lab too
 	@$(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder $(TESTS)
 	@echo "==> all tests passed; next: make lab"
 
@@ -89,8 +89,12 @@ tools: setup ## pulumi, etcd, etcdutl, helm and versitygw, from PATH or built on
 	@$(BIN)/python -m lab.tools
 
 .PHONY: kubernetes
-kubernetes: setup ## build the Kubernetes control planes that LAB_KUBERNETES=real runs, once
+kubernetes: setup ## the Kubernetes control planes that LAB_KUBERNETES=real runs, from PATH or built once
 	@$(BIN)/python -m lab.tools.kubernetes
+
+.PHONY: tested-kubernetes
+tested-kubernetes: setup
+	@$(BIN)/python -m lab.tools.kubernetes v1.33 v1.34
 
 .PHONY: structure
 structure: setup library ## regenerate machinery/structure/releases from the types of Talos's own library

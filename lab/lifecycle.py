@@ -20,7 +20,7 @@ from lab.run import Run
 from lab.settings import HOME, chosen, ignored, speed
 from lab.stackfile import StackFile
 from lab.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
-from lab.tools.kubernetes import KUBEADM, MINORS, nearest, programs, version
+from lab.tools.kubernetes import KUBEADM, MINORS, nearest, programs, version_in
 from versioning import read_version
 
 START_TIMEOUT = 30.0
@@ -128,10 +128,11 @@ def control_plane(stack: StackFile, say: Say) -> Path:
     """Return the folder with the programs of a real control plane, of the stack's minor version or the nearest."""
     wanted = read_version(stack.kubernetes)
     minor = nearest(wanted.contract) if wanted else MINORS[0]
+    folder = programs(minor, say, *([KUBEADM] if stack.kubeadm else []))
     if wanted and minor != wanted.contract:
-        there = " and ".join(map(str, MINORS))
-        say(f"==> Kubernetes {version(minor)} runs in the lab in place of {wanted}: there are {there}")
-    return programs(minor, say, *([KUBEADM] if stack.kubeadm else []))
+        there = ", ".join(map(str, MINORS))
+        say(f"==> Kubernetes {version_in(folder)} runs in the lab in place of {wanted}: there are {there}")
+    return folder
 
 
 def check_platform(stack: StackFile) -> None:

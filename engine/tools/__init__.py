@@ -1,8 +1,8 @@
 """Programs from PATH, or built once from their pinned Go modules: ``pulumi`` and ``helm``; the lab has others.
 
 Every tool has a folder with a go.mod and go.sum of its own, which pin it and everything it is made of. A program
-on PATH is used if its version fits; otherwise the one built earlier in the user's cache folder; otherwise it is built.
-Nothing else is downloaded.
+on PATH is used if its version fits; otherwise a release that ``.ci/install`` put into the user's cache folder;
+otherwise the one built there earlier; otherwise it is built. Nothing else is downloaded.
 """
 
 import mmap
@@ -81,9 +81,10 @@ def binary(tool: Tool, report: Callable[[str], None] = print) -> Path:
     unfit = misfit(tool, Path(found)) if found else f"{tool.name} is not on PATH"
     if found and not unfit:
         return Path(found).resolve()
-    program = _built(tool)
+    release = _released(tool)
+    program = release or _built(tool)
     if found:
-        report(f"==> {unfit}; taking {tool.name} {tool.version} instead")
+        report(f"==> {unfit}; taking {release or f'{tool.name} {tool.version}'} instead")
     if not program.exists():
         linker = tool.linker.format(version=tool.version)
         build(Plan(tool.folder, tool.package, program, linker, tool.duration, unfit), report)
@@ -95,7 +96,17 @@ def installed(tool: Tool) -> Path | None:
     found = shutil.which(tool.name)
     if found and not misfit(tool, Path(found)):
         return Path(found).resolve()
-    return _built(tool) if _built(tool).exists() else None
+    return _released(tool) or (_built(tool) if _built(tool).exists() else None)
+
+
+def release_folders() -> list[Path]:
+    """Return the folders of released programs in the user's cache folder; of two releases the newer comes first."""
+    return sorted(cache().glob("released/*/bin"), reverse=True)
+
+
+def _released(tool: Tool) -> Path | None:
+    programs = (folder / tool.name for folder in release_folders())
+    return next((program for program in programs if program.exists() and not misfit(tool, program)), None)
 
 
 def _built(tool: Tool) -> Path:
@@ -124,16 +135,24 @@ def dotted(version: Sequence[int]) -> str:
     return ".".join(map(str, version))
 
 
-def version_of(tool: Tool, program: Path) -> Version | None:
-    """Return what the program says of itself, or what its Go build information says; None if neither is readable."""
+def output_of(program: Path, arguments: Sequence[str]) -> str | None:
+    """Return what a program prints when it is queried for its version; None if it cannot be run."""
     quiet = os.environ | {"PULUMI_SKIP_UPDATE_CHECK": "true"}
     try:
-        said = subprocess.run(
-            [program, *tool.question], capture_output=True, text=True, timeout=30, env=quiet, check=False
+        ended = subprocess.run(
+            [program, *arguments], capture_output=True, text=True, timeout=30, env=quiet, check=False
         )
     except (OSError, subprocess.TimeoutExpired):
         return None
-    found = re.search(r"\bv?(\d+)\.(\d+)\.(\d+)", said.stdout)
+    return ended.stdout
+
+
+def version_of(tool: Tool, program: Path) -> Version | None:
+    """Return what the program says of itself, or what its Go build information says; None if neither is readable."""
+    output = output_of(program, tool.question)
+    if output is None:
+        return None
+    found = re.search(r"\bv?(\d+)\.(\d+)\.(\d+)", output)
     numbers = found.groups() if found else built_from(tool, program)
     return (int(numbers[0]), int(numbers[1]), int(numbers[2])) if numbers else None
 

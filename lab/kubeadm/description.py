@@ -6,6 +6,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from lab.tools import ETCD
+from versioning import Contract, read_version
+from versioning.compatibility import ETCD_OF_KUBEADM
+
 API = "kubeadm.k8s.io/v1beta4"
 PKI = "/etc/kubernetes/pki"
 GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
@@ -67,6 +71,7 @@ class Description:
             "kubernetesVersion": self.kubernetes,
             "certificatesDir": certificates,
             "networking": networking | dict(self.given.get("networking") or {}),
+            **self._etcd(),
         }
         socket = "unix:///run/containerd/containerd.sock"
         init = {
@@ -77,3 +82,12 @@ class Description:
             "bootstrapTokens": [{"token": token, "ttl": "0s", "groups": list(GROUPS)}],
         }
         return "\n---\n".join(map(json.dumps, (init, cluster)))
+
+    def _etcd(self) -> dict[str, Any]:
+        """Name the etcd that the lab runs, where kubeadm would write the image of an older one into the manifest."""
+        version = read_version(self.kubernetes)
+        default = ETCD_OF_KUBEADM.get(version.contract) if version else None
+        if default is None or default >= Contract(*ETCD.oldest[:2]):
+            return {}
+        local = (self.given.get("etcd") or {}).get("local") or {}
+        return {"etcd": {"local": {"imageTag": f"{ETCD.version}-0", **local}}}

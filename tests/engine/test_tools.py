@@ -115,3 +115,12 @@ def test_a_go_that_cannot_be_started_is_named(place: Path) -> None:
 def test_a_plain_build_is_what_the_engine_is_taken_from(engine: Path) -> None:
     assert tools.version_of(PULUMI, engine) is not None
     assert os.access(engine, os.X_OK)
+
+
+def test_cached_release_is_taken_before_a_build_if_its_version_fits(place: Path) -> None:
+    script(tools.cache() / "released/pulumi-4.0.0/bin/pulumi", "echo v4.0.0")
+    assert tools.installed(PULUMI) is None
+    release = script(tools.cache() / "released/pulumi-3.280.1/bin/pulumi", "echo v3.280.1")
+    assert binary(PULUMI) == tools.installed(PULUMI) == release
+    on_path = script(place / "bin" / "pulumi", "echo v3.240.0")
+    assert binary(PULUMI) == on_path

@@ -9,11 +9,15 @@ import pytest
 
 from engine.tools import ToolError, cache
 from engine.tools.build import Plan, build
-from lab import tools
+from lab.tools import kubernetes
+from versioning import Contract
 
-SHARED = Path(tools.__file__).parent / "kubernetes/v1.35"
-"""Where the lab pins its control plane: what that is built from is most of kubeadm."""
-OTHERS = sorted((Path(__file__).parent / "releases").iterdir())
+_LAB = Path(kubernetes.__file__).parent
+SHARED = _LAB / "v1.34"
+"""The pins of the release that the other tests run too."""
+OTHERS = sorted(
+    {*(Path(__file__).parent / "releases").iterdir(), *_LAB.glob("v*")} - {SHARED}, key=lambda pins: pins.name
+)
 PACKAGE = "k8s.io/kubernetes/cmd/kubeadm"
 CONFIGURATION = """apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
@@ -28,7 +32,9 @@ encryptionAlgorithm: {algorithm}
 
 
 def program(pins: Path) -> Path:
-    """Return the kubeadm that a folder pins, built where it is missing."""
+    """Return a released kubeadm of the minor version that a folder pins, or else build the pinned one."""
+    if release := kubernetes.find_release(Contract(*map(int, pins.name[1:].split("."))), ["kubeadm"]):
+        return release / "kubeadm"
     found = re.search(r"k8s\.io/kubernetes v(\S+)", (pins / "go.mod").read_text())
     assert found
     tool = cache() / f"kubernetes-{found[1]}" / "kubeadm"

@@ -42,7 +42,7 @@ def topology() -> Json:
     ]
     return {
         "name": "takeover",
-        "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.4", "contract": "v1.13"},
+        "versions": {"talos": "v1.13.9", "kubernetes": "v1.34.3", "contract": "v1.13"},
         "secrets": {"importFrom": "machineSecrets"},
         "endpoint": "https://10.5.0.5:6443",
         "network": {"nodes": "10.5.0.0/24", "interface": "eth0", "cni": "none", "kubeProxy": False},

@@ -1,13 +1,13 @@
-"""What an operator does to a machine: with the real ``talosctl`` where it is on PATH, else by the same calls."""
+"""What an operator does to a machine: with the real ``talosctl`` where it is installed, else by the same calls."""
 
 import json
-import shutil
 import sys
 
+from tests.programs import find_program
 from tests.stack.rehearsal import Rehearsal
 from tests.waiting import eventually
 
-TALOSCTL = shutil.which("talosctl")
+TALOSCTL = find_program("talosctl")
 CALL = """
 import asyncio, json, os, sys
 from pathlib import Path
@@ -25,7 +25,7 @@ print(json.dumps([asyncio.run(call(address)) for address in sys.argv[1:]]))
 def talosctl(rehearsal: Rehearsal, name: str, *arguments: str) -> str:
     """Run the real one for a node, and return what it printed."""
     _log_in(rehearsal)
-    return rehearsal.command("talosctl", *arguments, "--nodes", rehearsal.node(name)["address"])
+    return rehearsal.command(str(TALOSCTL), *arguments, "--nodes", rehearsal.node(name)["address"])
 
 
 def reset(rehearsal: Rehearsal, name: str) -> None:

@@ -68,7 +68,7 @@ def real() -> Iterator[None]:
 def living(tmp_path_factory: pytest.TempPathFactory, real: None) -> Iterator[Rehearsal]:
     """The stack, up."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
-    rehearsal.topology["versions"]["kubernetes"] = "v1.34.4"
+    rehearsal.topology["versions"]["kubernetes"] = "v1.33.4"
     identity = keys.new_identity()
     rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(identity)], "to": "backups"}
     behind_a_load_balancer(rehearsal)
@@ -161,7 +161,7 @@ def test_an_upgrade_of_talos_stops_at_a_budget_and_goes_on_when_there_is_room(li
 def test_kubernetes_goes_up_one_minor_version_with_its_manifests_though_the_run_is_killed(living: Rehearsal) -> None:
     assert config_maps(living) == EMBEDDED
     before = len(living.journal())
-    living.topology["versions"]["kubernetes"] = "v1.35.4"
+    living.topology["versions"]["kubernetes"] = "v1.34.3"
     embed(living)  # a chart is rendered for a minor version
     living.patch(MANIFESTS, manifests(first={"a": "1"}))
     living.save()

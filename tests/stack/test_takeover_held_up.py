@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.stack, pytest.mark.timeout(1200)]
 def neglected(moving: Rehearsal, cluster: Json) -> None:
     """kubeadm's API servers are not known as localhost, as it makes them. The second node keeps name and address."""
     del cluster["apiServer"]
-    moving.topology["versions"]["kubernetes"] = "v1.36.2"  # the lab has another, which must not stop the preflight
+    moving.topology["versions"]["kubernetes"] = "v1.32.9"  # the lab has another, which must not stop the preflight
     moving.node("cp-2").update(name="master-2", address="10.5.0.12")
 
 

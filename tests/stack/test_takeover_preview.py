@@ -59,7 +59,7 @@ def lab(started: Rehearsal, pki: dict[str, str]) -> Rehearsal:
 
 def preview(lab: Rehearsal, *, fails: bool = True, **changes: Any) -> str:
     """Of a cluster with these changes to its ClusterConfiguration, saved as kubectl prints it."""
-    data = {"ClusterConfiguration": configuration(**{"kubernetesVersion": "v1.35.1", **changes})}
+    data = {"ClusterConfiguration": configuration(**{"kubernetesVersion": "v1.34.1", **changes})}
     saved = {"kind": "ConfigMap", "metadata": {"name": "kubeadm-config"}, "data": data}
     (lab.project / "old.yaml").write_text(yaml.safe_dump(saved))
     lab.write()

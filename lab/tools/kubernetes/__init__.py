@@ -1,15 +1,18 @@
-"""The programs of a Kubernetes control plane in two minor versions that Talos 1.12 to 1.14 all run.
+"""The programs of a Kubernetes control plane in three minor versions that Talos 1.12 to 1.14 all run.
 
-Their parts must be of one minor version, so what is on PATH is not looked at.
+The programs of a minor version all come from one folder: the first on PATH that has them, or else a release in the
+user's cache folder, or else the folder that they are built into.
 """
 
+import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import lru_cache
 from pathlib import Path
 
-from engine.tools import cache
-from engine.tools.build import Plan, build
-from versioning import Contract, read_version
+from engine.tools import cache, output_of, release_folders
+from engine.tools.build import Plan, ToolError, build
+from versioning import Contract, Version, read_version
 
 PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 KUBEADM = "kubeadm"
@@ -29,8 +32,11 @@ def version(minor: Contract) -> str:
 
 
 def version_in(folder: Path) -> str:
-    """Return the version of the programs that ``programs`` returned the folder of."""
-    return f"v{folder.name.removeprefix(_NAME)}"
+    """Return the version of the programs that ``programs`` returned the folder of. Raises ToolError."""
+    server = folder / PROGRAMS[0]
+    if reported := _reported_version(server):
+        return str(reported)
+    raise ToolError(f"{server} does not print its version; remove it, and `make kubernetes` builds another")
 
 
 def nearest(wanted: Contract) -> Contract:
@@ -40,14 +46,27 @@ def nearest(wanted: Contract) -> Contract:
 
 def programs(minor: Contract, report: Callable[[str], None], *more: str) -> Path:
     """Return the folder with the programs and ``more``, which are built where they are missing. Raises ToolError."""
+    if found := find_release(minor, (*PROGRAMS, *more)):
+        return found
     release, folder = version(minor), home(minor)
     flags = {"gitVersion": release, "gitMajor": str(minor.major), "gitMinor": str(minor.minor)}
     linker = " ".join(["-s -w", *(f"-X {_VERSION}.{name}={value}" for name, value in flags.items())])
     for name in (*PROGRAMS, *more):
         if not (folder / name).exists():
             package = f"k8s.io/kubernetes/cmd/{name}"
-            build(Plan(_folder(minor), package, folder / name, linker, "three minutes", "it is built here"), report)
+            reason = f"no folder on PATH has {', '.join((*PROGRAMS, *more))} of Kubernetes {minor}"
+            build(Plan(_folder(minor), package, folder / name, linker, "three minutes", reason), report)
     return folder
+
+
+def find_release(minor: Contract, names: Sequence[str]) -> Path | None:
+    """Return the first folder, on PATH or among the cached releases, in which all ``names`` are of a minor version."""
+    for folder in (*(Path(entry).absolute() for entry in os.get_exec_path()), *release_folders()):
+        if all(os.access(folder / name, os.X_OK) for name in names):
+            versions = (_reported_version(folder / name) for name in names)
+            if all(reported and reported.contract == minor for reported in versions):
+                return folder
+    return None
 
 
 def home(minor: Contract) -> Path:
@@ -56,10 +75,18 @@ def home(minor: Contract) -> Path:
 
 
 def built(wanted: str) -> Path | None:
-    """Return the folder with the programs that run for a version such as v1.35.4; None where they are not built."""
+    """Return the folder with the programs that run for a version such as v1.35.4; None where they are missing."""
     found = read_version(wanted)
-    folder = home(nearest(found.contract) if found else MINORS[0])
-    return folder if all((folder / name).exists() for name in PROGRAMS) else None
+    minor = nearest(found.contract) if found else MINORS[0]
+    is_built = all((home(minor) / name).exists() for name in PROGRAMS)
+    return find_release(minor, PROGRAMS) or (home(minor) if is_built else None)
+
+
+@lru_cache
+def _reported_version(program: Path) -> Version | None:
+    arguments = ("version", "--output", "short") if program.name == KUBEADM else ("--version",)
+    found = re.search(r"v\d+\.\d+\.\d+", output_of(program, arguments) or "")
+    return read_version(found[0]) if found else None
 
 
 def _folder(minor: Contract) -> Path:

@@ -1,4 +1,4 @@
-"""``python -m lab.tools.kubernetes``: make sure every control plane and the newest kubeadm are there; say where."""
+"""``python -m lab.tools.kubernetes [MINOR ...]``: find or build control planes with kubeadm and print their folders."""
 
 import sys
 from functools import partial
@@ -6,10 +6,21 @@ from functools import partial
 from engine.tools import ToolError
 from lab.tools.kubernetes import KUBEADM, MINORS, programs
 
+
+def main(names: list[str]) -> int:
+    """Return 0 when the programs of every named minor version (all of them by default) are there."""
+    minors = {str(minor): minor for minor in MINORS}
+    for name in names or list(minors):
+        if name not in minors:
+            sys.stderr.write(f"the lab has no Kubernetes {name}; choose from {', '.join(minors)}\n")
+            return 2
+        try:
+            sys.stdout.write(f"{programs(minors[name], partial(print, file=sys.stderr), KUBEADM)}\n")
+        except ToolError as error:
+            sys.stderr.write(f"{error}\n")
+            return 1
+    return 0
+
+
 if __name__ == "__main__":
-    try:
-        for minor in MINORS:
-            folder = programs(minor, partial(print, file=sys.stderr), *([KUBEADM] if minor == MINORS[0] else []))
-            sys.stdout.write(f"{folder}\n")
-    except ToolError as error:
-        sys.exit(str(error))
+    sys.exit(main(sys.argv[1:]))

@@ -1,6 +1,7 @@
 """An old cluster is described by the stack file, and by the ClusterConfiguration that it was made with."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ from lab.errors import LabError
 from lab.kubeadm.description import Description
 from lab.kubeadm.reading import description, given
 from lab.stackfile import StackFile
+from lab.tools import ETCD
 
 CLUSTER: dict[str, Any] = {
     "network": {"vip": "10.5.0.5", "podSubnets": ["10.1.0.0/16"], "dnsDomain": "corp.example"},
@@ -49,6 +51,19 @@ def test_a_configuration_that_is_given_counts_as_it_stands_but_for_the_version()
         "dnsDomain": "cluster.local",
     }
     assert "apiServer" not in found, "its API servers are not known as localhost"
+
+
+@pytest.mark.parametrize(
+    ("kubernetes", "local", "expected"),
+    [
+        ("v1.34.3", {}, {}),
+        ("v1.33.4", {"dataDir": "/data"}, {"dataDir": "/data", "imageTag": f"{ETCD.version}-0"}),
+        ("v1.33.4", {"imageTag": "3.5.27-0"}, {"imageTag": "3.5.27-0"}),
+    ],
+)
+def test_manifest_names_the_etcd_that_the_lab_runs(kubernetes, local, expected):
+    found = replace(described({"etcd": {"local": local}}), kubernetes=kubernetes)
+    assert cluster_configuration(found)["etcd"] == {"local": expected}
 
 
 def test_a_cluster_needs_a_control_plane() -> None:

@@ -107,6 +107,7 @@ class Lab:
             self.world.etcdutl = binary(ETCDUTL)
         self.secrets = replace(generate_secrets("v1.6"), k8s_service_account=_service_account())
         self.vip = f"{self.network}.5"
+        self.kubernetes = "1.35.0"  # every release of Talos that is simulated runs it
 
     async def machine(self, name: str, octet: int, **hardware: Any) -> Machine:
         """A machine with power."""
@@ -128,14 +129,13 @@ class Lab:
             shared = f"      dhcp: true\n      vip:\n        ip: {self.vip}\n"
             own.append(f"machine:\n  network:\n    interfaces:\n    - interface: eth0\n{shared}")
         host = self.vip if vip else f"{self.network}.11"
-        kubernetes = "1.35.0"  # every release of Talos that is simulated runs it
         args = GenerateArgs(
             "demo",
             f"https://{host}:6443",
             role,
             self.secrets,
             talos_version="v1.12",
-            kubernetes_version=kubernetes,
+            kubernetes_version=self.kubernetes,
             patches=[*own, *patches],
         )
         return generate_configuration(args)

@@ -1,7 +1,6 @@
 """The API server as kubectl sees it: Nodes, and a word for what there is not."""
 
 import asyncio
-import shutil
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +11,9 @@ from lab.machine.pki import Authority, client_context
 from lab.machine.web import Answer, ask
 from machinery.pki import CLIENT
 from tests.lab.machine.lab import Lab
+from tests.programs import find_program
 
+KUBECTL = find_program("kubectl")
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
@@ -83,7 +84,7 @@ async def test_what_is_not_simulated_is_refused(cluster: Lab, query: str, messag
     assert (answer.status, answer.json()["message"]) == (400, message)
 
 
-@pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not on PATH")
+@pytest.mark.skipif(not KUBECTL, reason="kubectl is not on PATH")
 async def test_kubectl_prints_the_nodes(cluster: Lab, tmp_path: Path) -> None:
     session = cluster.named("cp1").session
     assert session
@@ -91,7 +92,7 @@ async def test_kubectl_prints_the_nodes(cluster: Lab, tmp_path: Path) -> None:
     config.write_text(admin_kubeconfig(session.settings))
 
     async def kubectl(*arguments: str) -> str:
-        command = ["kubectl", "--kubeconfig", str(config), "--cache-dir", str(tmp_path / "cache"), *arguments]
+        command = [str(KUBECTL), "--kubeconfig", str(config), "--cache-dir", str(tmp_path / "cache"), *arguments]
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*command, stdout=pipe, stderr=pipe)
         out, err = await process.communicate()

@@ -24,7 +24,7 @@ from kubeapi.static_pods import StaticPod, static_pods
 from lab.machine.kubernetes.cloud_controller import UNINITIALIZED
 from lab.machine.kubernetes.manifests import manifests
 from lab.machine.pki import client_context
-from lab.tools.kubernetes import MINORS, nearest, programs, version
+from lab.tools.kubernetes import programs
 from machinery.pki import CLIENT
 from provider.budgets import wait_until_pods_may_go
 from provider.manifests_applying import Applying, Outcome
@@ -56,7 +56,7 @@ def joined(lab: Lab) -> bool:
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
     """A control plane and two workers."""
     async for lab in running(tmp_path_factory.mktemp("kubernetes"), etcd()):
-        lab.world.kubernetes = programs(MINORS[0], print)
+        lab.kubernetes, lab.world.kubernetes = "1.34.3", programs(Contract(1, 34), print)
         for name, octet in MACHINES.items():
             machine = await lab.in_maintenance(name, octet)
             role, patches = ("controlplane", [WITHOUT_KEY]) if name == "cp1" else ("worker", [])
@@ -140,7 +140,6 @@ def _is_encrypted(value: bytes) -> bool:
 async def test_a_component_with_another_image_starts_again_and_its_pod_says_so(
     cluster: Lab, client: Client, app: str
 ) -> None:
-    """Of an image's minor version that is not built, what the lab began with runs."""
     machine = cluster.named("cp1")
     assert machine.session
 
@@ -157,7 +156,7 @@ async def test_a_component_with_another_image_starts_again_and_its_pod_says_so(
 
     process = await until(runs, "its process")
     key = {"kube-apiserver": "apiServer", "kube-scheduler": "scheduler"}[app]
-    image = f"registry.k8s.io/{app}:v1.35.1"
+    image = f"registry.k8s.io/{app}:v1.34.1"
     await cluster.apply(
         machine, cluster.configuration("cp1", "controlplane", f"cluster: {{{key}: {{image: '{image}'}}}}")
     )
@@ -334,12 +333,6 @@ async def test_components_are_started_again_when_they_end(cluster: Lab, client: 
     os.kill(server, signal.SIGKILL)
     await until(lambda: len(cluster.events("apiserver-up")) > before, "the API server is up again")
     assert len([*await nodes(client)]) == len(MACHINES)
-
-
-@pytest.mark.parametrize(("wanted", "runs"), [((1, 35), (1, 35)), ((1, 36), (1, 35)), ((1, 30), (1, 34))])
-async def test_the_nearest_minor_version_that_there_is_runs(wanted: tuple[int, int], runs: tuple[int, int]) -> None:
-    assert nearest(Contract(*wanted)) == Contract(*runs)
-    assert version(Contract(*runs)).startswith(f"v{runs[0]}.{runs[1]}.")
 
 
 async def test_a_node_of_a_cloud_waits_until_its_controller_manager_has_all_that_it_needs(

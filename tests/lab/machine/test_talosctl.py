@@ -1,7 +1,6 @@
 """Talos's own client against simulated machines, where it is installed."""
 
 import asyncio
-import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 
@@ -13,8 +12,9 @@ from tests.lab.machine.lab import Lab, until
 from tests.lab.machine.test_apply import SYSCTL
 from tests.lab.machine.test_etcd import all_healthy
 from tests.lab.machine.test_upgrade import NEXT, SCHEMATIC
+from tests.programs import find_program
 
-TALOSCTL = shutil.which("talosctl")
+TALOSCTL = find_program("talosctl")
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH"),
