@@ -36,6 +36,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "full-disk": {},  # nothing can be written to the system disk
     "clock-skew": {"seconds": SKEW},  # its clock is ahead and not synchronised
     "image-missing": {},  # no image can be pulled
+    "registry-unreachable": {},  # no registry answers; Talos retries a pull for 20 minutes
     "installer-fails": {"exit": EXIT},  # an installer stops before it has changed anything
     "rolls-back": {},  # a version that was just installed does not boot, and the one before comes back
     "hangs": {"stage": STAGE},  # it comes to this stage and no further

@@ -14,6 +14,8 @@ _OFFICIAL = re.compile(r"[^/]+/siderolabs/installer")
 _FACTORY = re.compile(
     r"[^/]+/(?:.+/)?(?:(?P<platform>[a-zA-Z-]+)-)??installer(?:-secureboot)?/(?P<schematic>[0-9a-f]{64})"
 )
+_KUBERNETES = re.compile(r"ghcr\.io/siderolabs/kubelet|registry\.k8s\.io/kube-[a-z-]+")
+_UNRELEASED_PATCH = 90  # no minor version of Kubernetes comes near so many patch releases
 
 
 def version_of(text: str) -> tuple[int, int] | None:
@@ -33,7 +35,7 @@ class Registry:
     """What machines pull from. ``schematics``: those the factory was given, canonical YAML by id.
 
     ``complete`` is false in a lab without a factory: then nobody knows the schematics, and all of them are taken to
-    be there. Images that are neither an installer of the factory nor Talos's own are there under every tag.
+    be there. The official Kubernetes images lack patch versions from 90 on. Any other image exists under every tag.
     """
 
     schematics: dict[str, str] = field(default_factory=_only_the_empty_one)
@@ -49,6 +51,9 @@ class Registry:
         if _OFFICIAL.fullmatch(name):
             version = version_of(tag)
             return "" if version and version <= _LAST_OFFICIAL else f"{image}: not found"
+        if _KUBERNETES.fullmatch(name):
+            release = VERSION.match(tag)
+            return "" if release and int(release[3]) < _UNRELEASED_PATCH else f"{image}: not found"
         return ""
 
     def _missing_installer(self, image: str, platform: str | None, schematic: str, tag: str) -> str:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from lab.machine import drain, durations, installer, status
 from lab.machine.configuration import unreadable
 from lab.machine.documents import section
+from lab.machine.image_gc import ImageCollector
 from lab.machine.session_ends import REBOOT
 
 if TYPE_CHECKING:
@@ -21,7 +22,8 @@ _KEYS = {"busPath": "bus_path", "serial": "serial", "wwid": "wwid", "model": "mo
 async def boot(session: "Session") -> None:
     """Get the machine up; an installation ends the session, and the next one boots what was installed."""
     disk = session.machine.disk
-    if image := disk.staged:
+    # Talos v1.14.0-rc.1, v1alpha1_sequencer.go: that document empties the sequence that installs a staged upgrade.
+    if (image := disk.staged) and not any(session.settings.kind("UnattendedInstallConfig")):
         disk.staged = ""
         return await _install_staged(session, image)
     if not disk.installed:
@@ -74,6 +76,7 @@ async def _start_services(session: "Session") -> None:
     session.machine.record("running", hostname=session.hostname, role=session.settings.role)
     await session.machine.world.clock.sleep(durations.CRI)
     session.cri = True
+    session.spawn(ImageCollector(session).run())
     if session.settings.is_control_plane:
         session.start_control_plane()
     session.start_kubelet()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from grpclib import GRPCError, Status
 
-from lab.machine import durations
+from lab.machine import durations, releases
 from lab.machine.dispatch import Call, Implementation
 from talosapi.gen import common_pb2, image_pb2, machine_pb2
 
@@ -21,20 +21,43 @@ _REFERENCE = re.compile(
 )
 """A reference as containerd reads it; one without a tag would mean `latest`, which no installer is."""
 _SIZE = 100_000_000  # bytes of an image's only layer
+_RETRY_FOR, _RETRY_EVERY = 1200.0, 60.0  # simulated seconds
 
 
-async def fetch(session: "Session", image: str) -> None:
-    """Pull an image without keeping it; raises GRPCError for a name that is none, and where there is no such image."""
+async def fetch(session: "Session", image: str, *, retries: bool) -> None:
+    """Pull an image without keeping it. Raises GRPCError for an invalid name and for a failed pull.
+
+    With ``retries``, any failure but "not found" is retried for 20 minutes, and the caller gets nothing meanwhile
+    (Talos v1.13.9, internal/pkg/containers/image/image.go).
+    """
     _parse(image)
-    await session.machine.world.clock.sleep(durations.PULL)
-    if why := session.machine.missing(image):
-        raise GRPCError(Status.NOT_FOUND, f"failed to resolve reference: {why}")
+    machine, clock = session.machine, session.machine.world.clock
+    failure = f'failed to pull image "{image}": failed to resolve reference "{image}"'
+    attempts = int(_RETRY_FOR / _RETRY_EVERY) if retries else 1
+    while machine.fault("registry-unreachable"):
+        machine.record("pull-failed", image=image)
+        attempts -= 1
+        if not attempts:
+            raise GRPCError(Status.UNKNOWN, f"{failure}: failed to do request: dial tcp: i/o timeout")
+        await clock.sleep(_RETRY_EVERY)
+    await clock.sleep(durations.PULL)
+    if why := machine.missing(image):
+        listed = "1 error(s) occurred:\n\t" if retries else ""
+        raise GRPCError(Status.NOT_FOUND, f"error pulling image: {listed}{failure}: {why}")
+
+
+async def _fetch_if_absent(session: "Session", namespace: int, image: str) -> bool:
+    """Pull an image for an API call, unless the namespace has it; return whether it was downloaded."""
+    if (namespace, image) in session.machine.images:
+        return False
+    await fetch(session, image, retries=releases.minor(session.entry.version) < releases.SINGLE_PULL)
+    return True
 
 
 async def image_pull(call: Call) -> machine_pb2.ImagePullResponse:
     """Keep an image in a namespace."""
     request = call.request
-    await fetch(call.session, request.reference)
+    await _fetch_if_absent(call.session, request.namespace, request.reference)
     _keep(call.session, request.namespace, request.reference)
     return machine_pb2.ImagePullResponse(messages=[machine_pb2.ImagePull()])
 
@@ -45,9 +68,8 @@ async def pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]:
     _parse(image)
     if namespace == common_pb2.NS_UNKNOWN:
         raise GRPCError(Status.INVALID_ARGUMENT, "unsupported containerd namespace")
-    if (namespace, image) not in call.session.machine.images:  # Talos asks no registry for an image that it has
+    if await _fetch_if_absent(call.session, namespace, image):  # a failed pull sends no progress, as recorded
         yield _progress(image, 0)
-        await fetch(call.session, image)
         yield _progress(image, _SIZE)
     yield image_pb2.ImageServicePullResponse(name=_keep(call.session, namespace, image))
 

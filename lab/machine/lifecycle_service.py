@@ -29,7 +29,9 @@ async def upgrade(call: Call) -> AsyncIterator[lifecycle_pb2.LifecycleServiceUpg
     if not image:
         raise GRPCError(Status.INVALID_ARGUMENT, "installer image name is required")
     if (call.request.containerd.namespace, image) not in session.machine.images:
-        raise GRPCError(Status.INTERNAL, f"image {image!r}: not found")
+        # Talos v1.13.9, internal/app/lifecycle/container.go: the installation never pulls.
+        why = f'installer image "{image}" not found in containerd store: image "{image}": not found'
+        raise GRPCError(Status.INTERNAL, f"upgrade failed: {why}")
     said: asyncio.Queue[Progress] = asyncio.Queue()
     session.spawn(_install(session, image, said))
     while True:

@@ -14,6 +14,8 @@ VOLUMES = 14
 """First minor version that wipes etcd's directory and those like it by their own labels."""
 EXIT_CODES = 14
 """First minor version whose installer says with its exit code what went wrong."""
+SINGLE_PULL = 14
+"""First minor version whose image API makes one attempt (v1.14.0-rc.1, internal/pkg/containers/image/pull.go)."""
 INVENTORY = 13
 """First minor version that notes which objects it has made in Kubernetes, and makes none of them again."""
 _BEHIND, _AHEAD = (

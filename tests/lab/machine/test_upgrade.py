@@ -87,6 +87,10 @@ def test_an_installer_image_names_its_version_and_schematic() -> None:
         ("ghcr.io/siderolabs/installer:v1.13.9", True),
         ("ghcr.io/siderolabs/installer:v1.14.0", False),
         ("registry.internal/kube-apiserver:v1.36.2", True),
+        ("registry.k8s.io/kube-apiserver:v1.36.2", True),
+        ("registry.k8s.io/kube-apiserver:v1.34.99", False),
+        ("ghcr.io/siderolabs/kubelet:v1.35.0-fat", True),
+        ("ghcr.io/siderolabs/kubelet:v1.34.99", False),
     ],
 )
 def test_only_installers_that_were_made_can_be_pulled(image: str, there: bool) -> None:
