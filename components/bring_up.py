@@ -11,6 +11,7 @@ from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
 from components.bootstrap_relay import BootstrapRelay
+from components.first_configuration import choose_apply_mode
 from components.kubernetes import Kubernetes
 from components.leaving import telling_replaced
 from components.lifecycle import ControlPlanes, Machines, Membership, Release, control_planes
@@ -29,9 +30,6 @@ from machineconfig.causes import Causes
 from machinery import KeyPair, talosconfig
 from talosapi import Credentials
 from topology import KubeadmNode, Node, Topology
-
-_APPLY_MODES = {"auto": "auto", "reboot": "auto", "no_reboot": "no_reboot", "staged": "staged"}
-"""The modes of the provider: it is the rollout that reboots, as only that moves pods away before."""
 
 
 @dataclass(frozen=True)
@@ -198,14 +196,16 @@ class BringUp(pulumi.ComponentResource):
     def _apply(self, node: Node, releases: Mapping[str, Release]) -> machine.ConfigurationApply:
         provisioned, membership = self._args.machines[node.name], self._memberships[node.name]
         release = [releases[node.name]] if node.name in releases else []
-        patience = self._patience_with(node)
+        patience, configuration = self._patience_with(node), self._args.configurations[node.name]
         return machine.ConfigurationApply(
             node.name,
             node=provisioned.address,
             endpoint=way_to(str(node.address)),
             client_configuration=self._args.client_configuration,
-            machine_configuration_input=self._args.configurations[node.name],
-            apply_mode=_APPLY_MODES[self._args.topology.rollout.apply_mode],
+            machine_configuration_input=configuration,
+            apply_mode=choose_apply_mode(
+                self._args.topology.rollout.apply_mode, node.name, self._record, configuration
+            ),
             # The plugin fails where one of the three is left out.
             timeouts=machine.TimeoutArgs(create=patience, update=patience, delete=patience),
             opts=self._options(

@@ -69,6 +69,8 @@ class Applied:
     """The configuration, with its secrets."""
     timeout: str = ""
     """How long the provider may take to apply it."""
+    mode: str = "auto"
+    """The provider's apply mode."""
 
     @property
     def name(self) -> str:
@@ -169,8 +171,9 @@ class Record:
                 case "ConfigurationApply":
                     text = _plain(inputs.get("machineConfigurationInput"))
                     timeout = _plain((inputs.get("timeouts") or {}).get("update"))
+                    mode = _plain(inputs.get("applyMode")) or "auto"
                     name, address = _name(resource["urn"]), _plain(inputs.get("node"))
-                    self.nodes[name] = Applied(resource["urn"], address, text, timeout)
+                    self.nodes[name] = Applied(resource["urn"], address, text, timeout, mode)
                 case "Release":
                     running = Running(_plain(outputs.get("version")), _plain(outputs.get("schematic")))
                     self.releases[_name(resource["urn"])] = running

@@ -16,6 +16,7 @@ from components.before_taking_over import BeforeTakingOver
 from components.before_upgrade import BeforeUpgrade
 from components.dead_first import remove_dead_member
 from components.extension_services import configure_extensions
+from components.first_configuration import leave_maintenance_mode
 from components.lifecycle import control_planes, way_of
 from components.living import configuration_in
 from components.moved_images import refuse_moved_images
@@ -202,8 +203,8 @@ class Rollout:
         if await self.living():
             await self._no_dead_member_retires()
             await self._turns.begin(node, partial(self._first_configuration, args), joins=True)
-        else:
-            await self._answers(node)
+        elif await self._answers(node):
+            await leave_maintenance_mode(node, args.new_inputs, await self._credentials(), self._patience)
         self._leave_to_the_provider(node)
 
     async def _joined(self, args: pulumi.ResourceHookArgs) -> None:
@@ -335,7 +336,9 @@ class Rollout:
         from provider.release import Release
 
         is_new, text = await self._answers(node), await configuration_in(args.new_inputs)
-        if not is_new and not self._topology.move and (applied := self._applied.get(node.name)):
+        if is_new:
+            await leave_maintenance_mode(node, args.new_inputs, await self._credentials(), self._patience)
+        elif not self._topology.move and (applied := self._applied.get(node.name)):
             await refuse_moved_images(node, applied.text, text, await self._credentials(), self._patience)
         if self._topology.rollout.apply_mode not in _REBOOTING:
             return

@@ -336,6 +336,7 @@ silent:
   backup.recipients: the next snapshot is encrypted to them
   backup.region: the next snapshot goes there
   backup.to: the next snapshot goes there
+  rollout.applyMode: is how the next change goes; see test_first_configuration.py
   rollout.workersAtOnce: is how the next change goes
 
 # Keys of all platforms whose other value does not do the same everywhere.

@@ -52,3 +52,16 @@ def test_a_control_plane_that_does_not_answer_holds_up_the_bootstrap_and_no_othe
     rehearsal.up()
     assert [entry["machine"] for entry in rehearsal.journal("etcd-bootstrap")] == ["lab-controlplane-01"]
     assert rehearsal.journal("violation") == []
+
+
+def test_staged_mode_on_talos_1_12_applies_the_first_configuration_and_stages_the_next(rehearsal: Rehearsal) -> None:
+    rehearsal.topology["nodes"] = rehearsal.topology["nodes"][:1]
+    rehearsal.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.35.0", "contract": "v1.12"}
+    rehearsal.topology["rollout"] = {"applyMode": "staged"}
+    rehearsal.save()
+    rehearsal.start()
+    rehearsal.up()
+    assert rehearsal.steps() == {}
+    rehearsal.patch("all/90-change.yaml", "machine:\n  sysctls:\n    vm.swappiness: '1'\n")
+    rehearsal.up()
+    assert [entry["mode"] for entry in rehearsal.journal("configuration")] == ["NO_REBOOT", "STAGED"]
