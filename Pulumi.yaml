@@ -1,6 +1,6 @@
 name: talos-stacks
 description: Talos Linux Kubernetes clusters, one stack file per environment
-requiredPulumiVersion: '>=3.238.0' # older ones do not stop a rollout that fails
+requiredPulumiVersion: '>=3.274.1' # the program needs state migrations
 runtime:
   name: python
   options:

@@ -6,9 +6,10 @@ import pulumi
 from pulumi.runtime import resource
 from pulumi.runtime.proto.source_pb2 import StackTrace
 
-REQUIRED = ">=3.238.0"
-"""Older ones only warn where an after hook fails, so a rollout would go on after a node that is not back. Pulumi.yaml
-says the same; this is for engines that do not know that key yet, which are of 2025 and older."""
+REQUIRED = ">=3.274.1"
+"""The oldest tested version. Every cluster registers state migrations, which Pulumi up to 3.259 lacks.
+
+Pulumi.yaml has the same range, but versions from 2025 and earlier ignore that key."""
 VARIABLE = "TALOS_STACKS_DEBUG"
 """Set to anything, it keeps the debug lines, which ``pulumi up --debug`` then shows, and the stack traces."""
 _create_urn = resource.create_urn
@@ -20,7 +21,7 @@ def require_engine() -> None:
         pulumi.require_pulumi_version(REQUIRED)
     except Exception as error:  # the SDK has no class of its own for it
         raise pulumi.RunError(
-            f"pulumi {REQUIRED} is needed, because older ones do not stop a rollout that fails; this one says: {error};"
+            f"pulumi {REQUIRED} is needed, as the program uses state migrations; the version check failed: {error};"
             " update it, or run `.venv/bin/talos-stacks-pulumi` in its place"
         ) from None
 

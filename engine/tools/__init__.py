@@ -54,7 +54,7 @@ PULUMI = Tool(
     name="pulumi",
     package="github.com/pulumi/pulumi/pkg/v3/cmd/pulumi",
     module="github.com/pulumi/pulumi/pkg/v3",
-    oldest=(3, 238, 0),  # older ones go on where an after hook fails, so a rollout would not stop; as in Pulumi.yaml
+    oldest=(3, 274, 1),  # as in Pulumi.yaml; components/sdk.py has the reason
     question=("version",),
     folder=Path(__file__).parent / "pulumi",
     linker="-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v{version}",

@@ -1,6 +1,7 @@
-"""An engine that would not stop a rollout is refused before anything is planned."""
+"""A Pulumi version below the minimum is refused before anything is planned."""
 
-from pathlib import Path
+import re
+from importlib.metadata import version
 
 import grpc
 import pulumi
@@ -62,10 +63,17 @@ def test_one_that_is_too_old_is_refused_with_the_cure(
     with pytest.raises(pulumi.RunError) as caught:
         under(Engine(refusal), monkeypatch)
     assert reason in str(caught.value)
-    assert "do not stop a rollout that fails" in str(caught.value)
+    assert "uses state migrations" in str(caught.value)
     assert str(caught.value).endswith("; update it, or run `.venv/bin/talos-stacks-pulumi` in its place")
 
 
-def test_the_project_file_and_the_engine_on_path_are_held_to_the_same_version() -> None:
-    project = load(Path(ROOT / "Pulumi.yaml").read_text())[0]
-    assert project["requiredPulumiVersion"] == REQUIRED == f">={dotted(PULUMI.oldest)}"
+def test_every_place_has_the_same_minimum_version() -> None:
+    minimum = dotted(PULUMI.oldest)
+    assert f">={minimum}" == REQUIRED
+    for project in ("Pulumi.yaml", "cli/new/project/Pulumi.yaml"):
+        assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED
+    assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs/operations.md").read_text()) == [minimum]
+
+
+def test_the_minimum_version_is_not_older_than_the_sdk():
+    assert tuple(map(int, version("pulumi").split("."))) <= PULUMI.oldest

@@ -44,8 +44,8 @@ def test_a_program_on_path_is_used_when_its_version_fits(place: Path) -> None:
 @pytest.mark.parametrize(
     ("said", "reason"),
     [
-        ("v3.237.9", "is pulumi 3.237.9, and 3.238.0 is needed, or a newer one of version 3"),
-        ("v4.0.0", "is pulumi 4.0.0, and 3.238.0 is needed, or a newer one of version 3"),
+        ("v3.259.0", "is pulumi 3.259.0, and 3.274.1 is needed, or a newer one of version 3"),
+        ("v4.0.0", "is pulumi 4.0.0, and 3.274.1 is needed, or a newer one of version 3"),
         ("something else", "does not say its version"),
     ],
 )
@@ -62,7 +62,7 @@ def test_an_engine_that_is_too_old_is_named_with_its_cure_where_no_other_can_be_
     with pytest.raises(ToolError) as caught:
         binary(PULUMI, lambda _: None)
     assert str(caught.value) == (
-        f"{other} is pulumi 3.100.0, and 3.238.0 is needed, or a newer one of version 3, and Go, which would build"
+        f"{other} is pulumi 3.100.0, and 3.274.1 is needed, or a newer one of version 3, and Go, which would build"
         " pulumi, is missing: install Go (1.26.6 or newer, https://go.dev/dl), or a version of pulumi that fits"
     )
 
@@ -122,5 +122,5 @@ def test_cached_release_is_taken_before_a_build_if_its_version_fits(place: Path)
     assert tools.installed(PULUMI) is None
     release = script(tools.cache() / "released/pulumi-3.280.1/bin/pulumi", "echo v3.280.1")
     assert binary(PULUMI) == tools.installed(PULUMI) == release
-    on_path = script(place / "bin" / "pulumi", "echo v3.240.0")
+    on_path = script(place / "bin" / "pulumi", "echo v3.280.0")
     assert binary(PULUMI) == on_path
