@@ -1,6 +1,7 @@
 """The files of a git revision, in a folder of their own: the work tree is not touched."""
 
 import io
+import os
 import subprocess
 import tarfile
 import tempfile
@@ -22,13 +23,35 @@ def tree(project: Path, revision: str | None) -> Iterator[Path]:
         folder = Path(name)
         (folder / "patches").mkdir()
         with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
-            # What links lead to may be anywhere in it; links that nothing here reads may lead anywhere.
-            wanted = [each for each in tar.getmembers() if each.isfile() or (each.issym() and _is_ours(each.name))]
-            try:
-                tar.extractall(folder, wanted, filter="data")
-            except tarfile.FilterError as error:
-                raise CliError(f"{revision}: {error.tarinfo.name} is a link out of the repository") from None
+            if escaping := extract(tar, folder):
+                raise CliError(f"{revision}: {escaping} is a link out of the repository")
         yield folder
+
+
+def extract(archive: tarfile.TarFile, folder: Path) -> str | None:
+    """Write an archive's files and the links that the program reads into a folder that has no links.
+
+    Return the name of the first member that points outside the folder, or None. Nothing is written outside it: links
+    are created last, so no write follows one. The extraction filters of tarfile need Python 3.11.4.
+    """
+    # A link may point to any file in the repository, so all regular files are needed.
+    members = [member for member in archive if member.isfile() or (member.issym() and _is_ours(member.name))]
+    for member in members:
+        path = folder / member.name
+        if not _is_inside(path, folder):
+            return member.name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        if member.isfile() and (content := archive.extractfile(member)):
+            path.write_bytes(content.read())
+    links = [member for member in members if member.issym()]
+    for link in links:
+        (folder / link.name).symlink_to(link.linkname)
+    return next((link.name for link in links if not _is_inside(folder / link.name, folder)), None)
+
+
+def _is_inside(path: Path, folder: Path) -> bool:
+    # Before Python 3.13, Path.resolve raises RuntimeError for a loop of links.
+    return Path(os.path.realpath(path)).is_relative_to(folder.resolve())
 
 
 def _is_ours(name: str) -> bool:

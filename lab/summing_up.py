@@ -28,12 +28,20 @@ def path_of(stack: StackFile) -> Path:
 
 
 @dataclass(frozen=True)
+class CommandResult:
+    """The JSON output of a talos-stacks command, or None and the first line of its error."""
+
+    value: Any
+    error: str = ""
+
+
+@dataclass(frozen=True)
 class Subject:
     """What is rehearsed, as its files are when the run begins: they may be edited before it ends."""
 
     revision: str
-    drawing: Future[Any]
-    comparing: Future[Any]
+    drawing: Future[CommandResult]
+    comparing: Future[CommandResult]
 
     @classmethod
     def of(cls, stack: StackFile) -> "Subject":
@@ -49,7 +57,7 @@ class Subject:
 
 def write(run: Run, stack: StackFile, subject: Subject, seconds: float, *, failed: bool) -> Path | None:
     """Write the page of a lab that is up and return its path; a foundation alone has none."""
-    drawn, compared = subject.drawing.result(), subject.comparing.result()
+    drawn, compared = subject.drawing.result().value, subject.comparing.result()
     if not drawn:
         return None
     status = control.status(at=run.socket)
@@ -67,8 +75,9 @@ def write(run: Run, stack: StackFile, subject: Subject, seconds: float, *, faile
         cluster=drawn[0],
         states={machine["name"]: machine["stage"] for machine in status["machines"]},
         findings=(*violations, *_faults(status["faults"])),
-        changes=grouped(compared["nodes"]) if compared else (),
-        compared=f"Machine configurations, compared with those of {subject.revision}" if compared else "",
+        changes=grouped(compared.value["nodes"]) if compared.value else (),
+        compared=f"Machine configurations, compared with those of {subject.revision}" if compared.value else "",
+        not_compared="" if compared.value else f"The comparison with {subject.revision} failed: {compared.error}",
         lanes=lanes(journal.read(run.journal)),
         unit=f"Simulated time, {speed:g} times as fast as real time; etcd and the engine are real and seem slow here.",
     )
@@ -78,15 +87,16 @@ def write(run: Run, stack: StackFile, subject: Subject, seconds: float, *, faile
     return path
 
 
-def _asked(stack: StackFile, *command: str) -> Any:
-    """Return what a command of the program says of a stack, None where it cannot say anything."""
+def _asked(stack: StackFile, *command: str) -> CommandResult:
+    """Run a talos-stacks command on a stack."""
     words = [*with_lab(), sys.executable, "-P", "-m", "cli", *command, "--output", "json"]
     where = ["--project", str(stack.path.parent), "--stack", stack.name]
-    said = subprocess.run([*words, *where], capture_output=True, text=True, check=False).stdout
+    ended = subprocess.run([*words, *where], capture_output=True, text=True, check=False)
     try:
-        return json.loads(said)
+        return CommandResult(json.loads(ended.stdout))
     except ValueError:
-        return None
+        error = ended.stderr.rpartition("error: ")[2].partition("\n")[0]
+        return CommandResult(None, error or f"`talos-stacks {command[0]}` exited with {ended.returncode}")
 
 
 def _violation(entry: Mapping[str, Any]) -> str:

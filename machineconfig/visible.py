@@ -1,5 +1,6 @@
 """What a template sees of a value: what it says, and never the object that says it."""
 
+import inspect
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from enum import Enum
@@ -42,7 +43,7 @@ def _names_of(kind: Any) -> frozenset[str]:
         if each.__module__.startswith(_OURS):
             facts = (name for name, value in vars(each).items() if isinstance(value, property | cached_property))
             found |= {*facts, *(METHODS & vars(each).keys())}
-            found |= set(vars(each).get("__annotations__", ())) & _fields(kind)
+            found |= inspect.get_annotations(each).keys() & _fields(kind)
     return frozenset(name for name in found if not name.startswith("_"))
 
 

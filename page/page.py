@@ -32,6 +32,8 @@ class Page:
     """What a second of the timeline is."""
     rows: Sequence[Mapping[str, str]] = ()
     """A table of the machines, with the same columns in each row."""
+    not_compared: str = ""
+    """The reason why the page cannot show changes, if it should."""
 
 
 def html(page: Page) -> str:

@@ -28,7 +28,7 @@ def test_the_page_shows_the_stack_file_that_was_rehearsed(project: Path, monkeyp
     subject = summing_up.Subject.of(stack)
 
     def edit(*_: Any) -> int:
-        assert subject.drawing.result()
+        assert subject.drawing.result().value
         (project / "Pulumi.trial.yaml").write_text("nothing that can be drawn")
         return 1
 
@@ -40,7 +40,9 @@ def test_the_page_shows_the_stack_file_that_was_rehearsed(project: Path, monkeyp
     run.folder.mkdir()
     run.journal.touch()
     bringup.up(run, stack, print)
-    assert "192.168.7.11" in (project / "out/rehearsal-trial.html").read_text()
+    page = (project / "out/rehearsal-trial.html").read_text()
+    assert "192.168.7.11" in page
+    assert "The comparison with HEAD failed: HEAD is not a revision of" in page
 
 
 def test_a_lab_that_is_ended_after_the_program_says_so(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
