@@ -6,16 +6,18 @@ from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
 from talosapi import quorum
+from talosapi.client import Client
 from talosapi.conditions import Condition, Unmet, in_maintenance
 from talosapi.credentials import Credentials
-from talosapi.errors import SILENT, NotReady, TalosError
+from talosapi.errors import SILENT, Code, NotReady, TalosError
 from talosapi.fleet import Fleet, Machine, has_talos, leaves
 from talosapi.members import Etcd, View
 from talosapi.quorum import Decision, Step
-from talosapi.results import EtcdMember
+from talosapi.results import EtcdMember, EtcdStatus, Service
 from talosapi.waiting import Patience, label, until_met
 
 DATA = "/var/lib/etcd/member/snap/db"
+WAITS_FOR_QUORUM = "its etcd fails its health check and serves no clients, as after a start without quorum"
 
 
 @dataclass(frozen=True)
@@ -35,7 +37,8 @@ async def existence(planes: Sequence[Machine], credentials: Credentials, *, pati
     """Look until a control plane has etcd, or all say that they never had, or the time is up.
 
     A machine in maintenance mode has none, and neither has one that waits for its bootstrap or for a member to let it
-    join, with no data. One that refuses, does not answer, answers with something else or is still booting says nothing.
+    join, or has given up waiting, with no data. One that refuses, does not answer, answers with something else or is
+    still booting says nothing.
     """
     async with patience.fleet(credentials) as fleet:
         pending = {asyncio.create_task(_look_for_etcd(fleet, plane, patience)): plane for plane in planes}
@@ -65,7 +68,7 @@ async def _look_for_etcd(fleet: Fleet, plane: Machine, patience: Patience) -> Ma
         client = await fleet.client(plane)
         etcd = (await client.services()).get("etcd")
         found = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
-        if found or (etcd and etcd.state == "Preparing"):
+        if found or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
             return None
         seen = f"its etcd is {etcd.state}: {etcd.message}" if etcd else "it has no etcd service yet"
         return Unmet(seen, f"`talosctl -n {plane.address} service etcd` says what it waits for")
@@ -96,6 +99,7 @@ async def views(fleet: Fleet, planes: Sequence[Machine]) -> list[View]:
 
 async def _view(fleet: Fleet, machine: Machine) -> View:
     view = View(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
+    logs = f"`talosctl -n {machine.address} logs etcd` says why"
     try:
         client = await fleet.client(machine)
         service = (await client.services()).get("etcd")
@@ -103,20 +107,54 @@ async def _view(fleet: Fleet, machine: Machine) -> View:
             said = f"etcd is {service.state}: {service.message}" if service else "it runs no etcd"
             cure = f"`talosctl -n {machine.address} service etcd` says why"
             return replace(view, up=False, said=said, cure=cure)
-        status = await client.etcd_status()
-        members = await client.etcd_members(local=True)
+        status = await running_status(client, service)
+        if status is None:
+            return replace(view, leaderless=True, said=WAITS_FOR_QUORUM, cure=logs)
+        view = replace(view, status=status, member_id=status.member_id)
+        view = replace(view, leads=status.leader == status.member_id, leaderless=not status.leader)
+        # Talos lists the members only on a voter that has a leader. kubeadm's etcd is queried directly.
+        if not status.is_learner and (status.leader or not view.has_talos):
+            view = replace(view, members=await client.etcd_members(local=True))
         goes_down = view.has_talos and (await client.machine_status()).stage.ends
     except TalosError as error:
-        if await in_maintenance(fleet, machine):
+        timed_out = view.has_talos and error.code is Code.DEADLINE_EXCEEDED  # a second call would time out too
+        if not timed_out and await in_maintenance(fleet, machine):
             return replace(view, up=False, said="it is in maintenance mode", answers=False)
         return replace(view, said=error.message, cure=error.cure, answers=error.code not in SILENT)
-    view = replace(view, members=members, member_id=status.member_id, leads=status.leader == status.member_id)
     if goes_down:  # its etcd is healthy for as long as pods stop, and nothing calls it back
         return replace(view, said="it is on its way down", cure="wait until it is back; if it hangs, cut its power")
-    if service.up and status.leader:
-        return replace(view, up=True)
-    said = "its etcd knows of no leader" if service.up else "its etcd is not healthy"
-    return replace(view, said=said, cure=f"`talosctl -n {machine.address} logs etcd` says why")
+    if problem := member_problem(status) or ("" if service.up else "its etcd is not healthy"):
+        return replace(view, said=problem, cure=logs)
+    return replace(view, up=True)
+
+
+async def running_status(client: Client, service: Service) -> EtcdStatus | None:
+    """Return the status of a member whose service runs, or None if the member serves no clients. Raises TalosError.
+
+    etcd serves no client until it has had a leader once, so the call hangs on a member that started without quorum.
+    """
+    try:
+        return await client.etcd_status()
+    except TalosError as error:
+        if error.code is not Code.DEADLINE_EXCEEDED or service.healthy is not False:
+            raise
+    await client.services()  # raises if it is the machine that has stopped answering
+    return None
+
+
+def member_problem(status: EtcdStatus) -> str:
+    """Return why a running member does not serve requests, or an empty string if it does."""
+    if status.is_learner:
+        return "its etcd member is a learner"
+    return "" if status.leader else "its etcd knows of no leader"
+
+
+def failed_before_start(service: Service) -> bool:
+    """Return whether the service gave up before it started etcd: it could not join, or not restore a snapshot.
+
+    Its volume is mounted by then, so a missing data file means that there is no data. Talos does not retry.
+    """
+    return service.state == "Failed" and "pre stage" in service.message
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from talosapi.results import EtcdMember
+from talosapi.results import EtcdMember, EtcdStatus
 
 
 @dataclass(frozen=True)
@@ -14,7 +14,9 @@ class View:
     ``up``: its member works; False: the machine says that none runs on it; None: unknown. ``members`` is its own list,
     None where it gives none. ``said`` and ``cure`` tell why it is not up. ``answers``: something with data of its own
     does; a machine in maintenance mode has lost what it had. ``leads``: its member says that it is the leader.
-    ``has_talos`` tells a node from the kubeadm machine whose name and address it takes over.
+    ``has_talos`` tells a node from the kubeadm machine whose name and address it takes over. ``status`` is what its
+    member reports about itself; unlike ``members``, that needs no leader. ``leaderless``: its member runs and has no
+    leader.
     """
 
     name: str
@@ -28,6 +30,8 @@ class View:
     in_file: bool = True
     leads: bool = False
     has_talos: bool = True
+    status: EtcdStatus | None = None
+    leaderless: bool = False
 
 
 @dataclass(frozen=True)
@@ -96,11 +100,18 @@ class Etcd:
         voting = [seat.view for seat in self.voters]
         return [view for view in self.planes if view not in voting]
 
+    @property
+    def has_quorum(self) -> bool | None:
+        """Return whether any running member has a leader, or None if no member is known to run."""
+        if any(view.status and view.status.leader for view in self.views):
+            return True
+        return False if any(view.leaderless for view in self.views) else None
+
     def doubts(self, besides: str = "") -> Iterator[Reason]:
         """Yield what leaves the members unknown or unsettled; nothing about the machine ``besides``."""
         yield from self.of_the_lists()
         for view in self.planes:
-            if view.up is None and view.name != besides:
+            if view.up is None and view.name != besides and not (view.leaderless and self.has_quorum is False):
                 words = f"{view.name} is unknown: {view.said}"
                 yield Reason(words, view.cure or "look at its console", unknown=view.name)
         for seat in self.strangers:
@@ -114,7 +125,9 @@ class Etcd:
     def of_the_lists(self) -> Iterator[Reason]:
         """Yield why nobody can tell who the members are."""
         lists = {view.name: _content(view.members) for view in self.views if view.members is not None}
-        if not lists:
+        if self.has_quorum is False:
+            yield self._quorum_loss()
+        elif not lists:
             cure = "`talosctl etcd members` on each of them says what they know; restore the quorum before any change"
             yield Reason("no control plane says who the members are", cure)
         elif len(set(lists.values())) > 1:
@@ -122,6 +135,17 @@ class Etcd:
             yield Reason(
                 f"the member lists differ: {told}", "wait until they agree: `talosctl etcd members` shows them"
             )
+
+    def _quorum_loss(self) -> Reason:
+        """Describe an etcd in which no running member has a leader, and how to recover from it."""
+        leaderless = ", ".join(view.name for view in self.views if view.leaderless)
+        down = [view for view in self.planes if not view.leaderless]
+        fix = "check the network between the control planes (port 2380) and `talosctl logs etcd`"
+        if down:
+            fix = f"bring back etcd on {', '.join(view.name for view in down)}"
+        lost = "".join(f" --lost {view.name}" for view in down if not view.answers)
+        restore = f"if a majority of the members is permanently lost, run `talos-stacks etcd restore SNAPSHOT{lost}`"
+        return Reason(f"quorum is lost: etcd on {leaderless} has no leader", f"{fix}; {restore}")
 
 
 def joining_anew(view: View) -> str:

@@ -68,7 +68,9 @@ async def _asked(fleet: Fleet, machine: Machine) -> Seen:
     if service is None:
         return Seen(machine, Remains.UNKNOWN, "it has no etcd service yet")
     if service.state == "Running":
-        status = await client.etcd_status()
+        status = await etcd.running_status(client, service)
+        if status is None:
+            return Seen(machine, Remains.HAS_DATA, f"it has data of etcd; {etcd.WAITS_FOR_QUORUM}")
         return Seen(machine, Remains.LIVES if status.leader else Remains.HAS_DATA)
     if await client.has(etcd.DATA):
         return Seen(machine, Remains.HAS_DATA, f"it has data of etcd, which is {service.state}: {service.message}")

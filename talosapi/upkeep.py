@@ -1,6 +1,5 @@
 """Looking after etcd: how its members are, and giving back the space that deleted values took."""
 
-import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -10,7 +9,7 @@ from talosapi.conditions import ETCD, votes
 from talosapi.credentials import Credentials
 from talosapi.errors import TalosError
 from talosapi.fleet import Fleet, Machine
-from talosapi.members import Etcd, Seat
+from talosapi.members import Etcd, Seat, View
 from talosapi.quorum import Step
 from talosapi.results import EtcdAlarm, EtcdStatus
 from talosapi.waiting import Patience, wait
@@ -37,6 +36,13 @@ class Upkeep:
             return "learner"
         return "leader" if seat.member.id == self.leader else "voter"
 
+    def role_on(self, name: str) -> str | None:
+        """Return the role that the member on a control plane reports for itself, or None if it does not answer."""
+        status = self.statuses.get(name)
+        if status is None:
+            return None
+        return "learner" if status.is_learner else "leader" if status.leader == status.member_id else "voter"
+
     @property
     def leader(self) -> int:
         """Return the id of the leader, 0 where nobody knows one."""
@@ -46,19 +52,17 @@ class Upkeep:
 async def look(fleet: Fleet, planes: Sequence[Machine]) -> Upkeep:
     """Ask every control plane; one that does not answer is unknown."""
     found = Etcd.of(await etcd.views(fleet, planes))
-    running = {view.name for view in found.views if view.members is not None}
-    answers = await asyncio.gather(*(_ask(fleet, plane) for plane in planes if plane.name in running))
-    alarms = next((raised for _, _, raised in answers if raised is not None), None)
-    return Upkeep(found, {name: status for name, status, _ in answers if status}, alarms)
+    statuses = {view.name: view.status for view in found.views if view.status}
+    return Upkeep(found, statuses, await _alarms(fleet, [view for view in found.views if view.has_talos]))
 
 
-async def _ask(fleet: Fleet, plane: Machine) -> tuple[str, EtcdStatus | None, tuple[EtcdAlarm, ...] | None]:
-    status, alarms = None, None
-    with contextlib.suppress(TalosError):
-        client = await fleet.client(plane)
-        status = await client.etcd_status()
-        alarms = await client.etcd_alarms()
-    return plane.name, status, alarms
+async def _alarms(fleet: Fleet, views: Sequence[View]) -> tuple[EtcdAlarm, ...] | None:
+    """Return the alarms of all members from the first voter that has a leader; without one, the call would hang."""
+    for view in views:
+        if view.status and not etcd.member_problem(view.status):
+            with contextlib.suppress(TalosError):
+                return await (await fleet.client(view)).etcd_alarms()
+    return None
 
 
 async def defragment(

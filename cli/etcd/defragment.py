@@ -50,6 +50,8 @@ async def _defragment(found: Living, *, disarm: bool) -> None:
 async def _look(found: Living) -> Upkeep:
     async with found.patience.fleet(found.credentials) as fleet:
         seen = await upkeep.look(fleet, found.topology.controlplanes)
+    if seen.etcd.has_quorum is False:
+        raise CliError("etcd has lost quorum, so nothing was defragmented; `talos-stacks etcd status` says what to do")
     if seen.alarms is None:
         raise CliError("no member of etcd says which alarms are raised; `talos-stacks etcd status` says more")
     if damaged := [alarm for alarm in seen.alarms if alarm.kind != "NOSPACE"]:

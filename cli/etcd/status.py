@@ -9,20 +9,22 @@ from cli.options import Parsers, command, output_option, stack_option, talosconf
 from cli.table import table
 from cli.terminal import paint, say, say_json
 from talosapi import upkeep
-from talosapi.members import Seat
 from talosapi.upkeep import Upkeep
 from talosapi.waiting import Patience
 
 _ABOUT = """Shows every member of etcd: who leads, who votes, how large its database is and how much of it is in use,
 where it is in the raft log, its version and its alarms; then what is wrong. A database that is much larger than what is
-in use gives it back with `talos-stacks etcd defragment`."""
+in use gives it back with `talos-stacks etcd defragment`.
+
+Without a leader, etcd does not list its members. The table then has one row for each control plane of the stack file,
+and the raft term and index show which member has the newest log."""
 _EPILOG = """examples:
   talos-stacks etcd status --stack prod
   talos-stacks etcd status --stack prod --output json
 
 exit codes:
   0  every control plane of the stack file votes, all members agree, no alarm
-  1  an error: no control plane says who the members are
+  1  an error: no member of etcd is known to run
   2  something is wrong, which the last lines say"""
 _LOOK = Patience(timeout=20, attempts=2)
 
@@ -40,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
     found = living(options)
     seen = answered(lambda: _look(found))
     wrong = list(_wrong(seen))
-    rows = [_row(seat, seen) for seat in seen.etcd.seats]
+    rows = _rows(seen)
     if options.output == "json":
         say_json({"stack": found.stack.name, "members": rows, "findings": wrong})
     else:
@@ -58,9 +60,16 @@ async def _look(found: Living) -> Upkeep:
         return await upkeep.look(fleet, found.topology.members)
 
 
-def _row(seat: Seat, seen: Upkeep) -> dict[str, Any]:
-    status = seen.statuses.get(seat.name)
-    row: dict[str, Any] = {"member": seat.name, "id": seat.id, "role": seen.role_of(seat)}
+def _rows(seen: Upkeep) -> list[dict[str, Any]]:
+    """Return a row for each member, or for each control plane if members run but none returns the member list."""
+    if seen.etcd.seats or seen.etcd.has_quorum is None:
+        return [_row(seat.name, seat.member.id, seen.role_of(seat), seen) for seat in seen.etcd.seats]
+    return [_row(view.name, view.member_id, seen.role_on(view.name), seen) for view in seen.etcd.views]
+
+
+def _row(member: str, member_id: int, role: str | None, seen: Upkeep) -> dict[str, Any]:
+    status = seen.statuses.get(member)
+    row: dict[str, Any] = {"member": member, "id": f"{member_id:016x}" if member_id else None, "role": role}
     known = (
         {
             "dbSize": status.db_size,
@@ -76,7 +85,8 @@ def _row(seat: Seat, seen: Upkeep) -> dict[str, Any]:
         else {}
     )
     names = ("dbSize", "dbSizeInUse", "raftTerm", "raftIndex", "raftAppliedIndex", "version", "storageVersion")
-    return row | dict.fromkeys((*names, "errors")) | known | {"alarms": seen.alarms_of(seat.member.id)}
+    alarms = None if seen.alarms is None else seen.alarms_of(member_id)
+    return row | dict.fromkeys((*names, "errors")) | known | {"alarms": alarms}
 
 
 def _told(name: str, value: Any) -> str:

@@ -40,6 +40,7 @@ class Status:
             "kubernetes": _running(row["kubelet"] for row in nodes),
             "members": len(seen.etcd.etcd.seats),
             "voters": len(seen.etcd.etcd.voters),
+            "quorum": seen.etcd.etcd.has_quorum,
             "endpoint": topology.endpoint.url,
             "endpointAnswers": seen.kubernetes is not None,
             "certificates": {name: _day(end) for name, end in ends.items()},
@@ -107,9 +108,9 @@ def _node(node: Node, seen: Seen, wanted: Wanted) -> dict[str, Any]:
 
 
 def _member(node: Node, seen: Seen) -> str | None:
-    """What the member of a control plane is: leader, voter, learner or none; None where nobody says who they are."""
+    """What the member of a control plane is: leader, voter, learner or none; None where that is unknown."""
     if not seen.etcd.etcd.seats:
-        return None
+        return seen.etcd.role_on(node.name)
     seat = next((each for each in seen.etcd.etcd.seats if each.view and each.view.name == node.name), None)
     return seen.etcd.role_of(seat) if seat else "none"
 

@@ -3,7 +3,7 @@
 import argparse
 import asyncio
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import Future
 from dataclasses import asdict
 from typing import Any
@@ -68,9 +68,8 @@ def _lines(status: Status) -> Iterator[str]:
     cluster = status.cluster
     yield ""
     yield (
-        f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; etcd has"
-        f" {cluster['members']} members, {cluster['voters']} vote; {cluster['endpoint']}"
-        f" {'answers' if cluster['endpointAnswers'] else 'does not answer'}"
+        f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
+        f" {cluster['endpoint']} {'answers' if cluster['endpointAnswers'] else 'does not answer'}"
     )
     if ends := cluster["certificates"]:
         yield f"ends: {', '.join(f'{name} {end}' for name, end in ends.items())}"
@@ -80,6 +79,14 @@ def _lines(status: Status) -> Iterator[str]:
         yield "`up` would still:"
     for line in status.todo:
         yield f"  {line}"
+
+
+def _etcd_summary(cluster: Mapping[str, Any]) -> str:
+    if cluster["quorum"] is False:
+        return "etcd has lost quorum"
+    if not cluster["members"]:
+        return "the etcd members are unknown"
+    return f"etcd has {cluster['members']} members, {cluster['voters']} vote"
 
 
 def _told(name: str, value: Any) -> str:

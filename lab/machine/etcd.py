@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from lab.machine.etcd_join import initial_cluster, join
 from lab.machine.etcd_process import EtcdProcess, peer_url
-from lab.machine.gateway import EtcdError, Gateway
+from lab.machine.gateway import EtcdError, EtcdUnreachableError, Gateway
 from lab.machine.kubernetes.endpoints import api_servers
 from lab.machine.membership import Membership
 from lab.machine.pki import client_context
@@ -27,6 +27,9 @@ _RESTART = 5.0
 _HEALTH = 20.0
 _POLL = 0.2
 _LEAVE_ATTEMPTS = 30
+# Service messages, from the recordings controlplane-learner and controlplane-quorum-lost.
+_LEARNER = "etcdserver: rpc not supported for learner"
+_NO_QUORUM = "context deadline exceeded"
 
 
 class Etcd:
@@ -74,6 +77,8 @@ class Etcd:
         ``unchecked`` takes a snapshot without a hash.
         """
         self._recover, self._unchecked = recover, unchecked
+        if self.state == "Failed":  # BootstrapEtcd replaces the service before the call returns
+            self.state, self.message = "Preparing", "Running pre state"
         self._bootstrap.set()
 
     async def run(self) -> None:
@@ -100,7 +105,8 @@ class Etcd:
                 self._down("stopped")
             if self._left:
                 return
-            self.state, self.message = "Waiting", f"Error running etcd, going to restart forever: exit code {code}"
+            failure = f'task "etcd" failed: exit code {128 - code if code < 0 else code}'
+            self.state, self.message = "Waiting", f"Error running Containerd(etcd), going to restart forever: {failure}"
             await self._world.clock.sleep(_RESTART, at_least=1.0)
 
     async def stop(self, *, cut: bool) -> None:
@@ -137,7 +143,7 @@ class Etcd:
 
     async def remove(self, member: int) -> None:
         """Take any member out of the cluster; raises EtcdError."""
-        await self.cluster().remove(member)
+        await self.cluster().requiring_leader().remove(member)
         self._membership.left(member)
 
     def _others(self) -> list[str]:
@@ -157,7 +163,7 @@ class Etcd:
 
     def _gateway(self, hosts: Sequence[str]) -> Gateway:
         if not self._client or not hosts:
-            raise EtcdError("etcd does not run")
+            raise EtcdUnreachableError("etcd does not run")
         return Gateway(hosts, self._client)
 
     async def _initial(self) -> dict[str, str]:
@@ -168,9 +174,9 @@ class Etcd:
         while True:
             if self._bootstrap.is_set() and (made := await self._make()) is not None:
                 return made
-            if time.monotonic() > until:
-                self.state, self.message = "Failed", "failed to build initial etcd cluster"
-                self._machine.record("etcd-failed", why=self.message)
+            if self.state != "Failed" and time.monotonic() > until:
+                self._fail("etcd-failed", "failed to build initial etcd cluster")
+            if self.state == "Failed":
                 await self._bootstrap.wait()
                 continue
             with contextlib.suppress(EtcdError):
@@ -181,11 +187,13 @@ class Etcd:
     async def _make(self) -> dict[str, str] | None:
         session, cluster = self._session, self._membership.cluster
         if self._recover:
+            if not self._machine.snapshot.exists():  # recording controlplane-bootstrap-recover-without-snapshot
+                why = "error verifying snapshot: stat /var/lib/etcd.snapshot: no such file or directory"
+                self._fail("etcd-restore-failed", why)
+                return None
             where = (self._world.etcdutl, self._machine.snapshot, session.hostname, session.address)
             if why := await self.process.restore(*where, unchecked=self._unchecked):
-                self.message = f"failed to restore the snapshot: {why}"
-                self._machine.record("etcd-restore-failed", why=why)
-                self._bootstrap.clear()
+                self._fail("etcd-restore-failed", f"error recovering from the snapshot: {why}")
                 return None
             self._machine.snapshot.unlink()
             self._machine.restored = True
@@ -194,6 +202,12 @@ class Etcd:
         self._machine.record("etcd-bootstrap", cluster=cluster)
         own = f"{session.hostname}={peer_url(session.address)}"
         return {"initial-cluster": own, "initial-cluster-state": "new"}
+
+    def _fail(self, event: str, why: str) -> None:
+        """Fail the service before etcd starts. Talos does not retry: only a bootstrap or a reboot starts it again."""
+        self.state, self.message = "Failed", f"Failed to run pre stage: {why}"
+        self._bootstrap.clear()
+        self._machine.record(event, why=why)
 
     async def _join(self) -> dict[str, str]:
         name, url = self._session.hostname, peer_url(self._session.address)
@@ -226,7 +240,8 @@ class Etcd:
                 if status.get("isLearner"):  # also one that was cut off before it could vote
                     self._learner = self.member
                 self.healthy = await self._membership.check(self.local())
-                self.message = "Health check successful" if self.healthy else "etcdserver: no leader"
+                failure = _LEARNER if status.get("isLearner") else _NO_QUORUM
+                self.message = "Health check successful" if self.healthy else failure
             await self._world.clock.sleep(_HEALTH if self.healthy else 1.0, at_least=_POLL if not self.healthy else 1.0)
 
     def _down(self, why: str) -> None:

@@ -1,42 +1,54 @@
-"""The etcd calls of the machine API, answered by the real etcd."""
+"""The etcd calls of the machine API, answered by the real etcd.
 
-from collections.abc import AsyncIterator, Mapping
+Codes and texts are those of the recordings in tests/contract, and of the handlers in Talos's v1alpha1_server.go.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from typing import TypeVar
 
 from grpclib import GRPCError, Status
 
 from lab.machine.dispatch import Call, Implementation
 from lab.machine.etcd import Etcd
-from lab.machine.gateway import EtcdError
+from lab.machine.gateway import EtcdError, EtcdUnreachableError, Member
 from lab.machine.lifecycle import control_plane_only
 from talosapi.gen import machine_pb2
 from talosapi.gen.common_pb2 import Data
 
+T = TypeVar("T")
 _PATH = "/machine.MachineService"
-_CHUNK = 32 * 1024  # bytes
+_CHUNK = 1024  # bytes: the default of Talos's pkg/chunker/stream
+_RECONNECT = 0.1  # real seconds
 _NOT_FOUND = "member not found"
 
 
-def _etcd(call: Call, name: str) -> Etcd:
+async def _query(call: Call, name: str, query: Callable[[Etcd], Awaitable[T]], prefix: str = "") -> T:
+    """Run a query as Talos's etcd client does.
+
+    While no endpoint answers, the call hangs until the caller's deadline (recording controlplane-before-bootstrap).
+    The errors of that client carry no gRPC status, so each one reaches the caller as UNKNOWN, after ``prefix``.
+    """
     control_plane_only(call, name)
-    if call.session.etcd is None:
-        raise GRPCError(Status.UNAVAILABLE, "etcd does not run yet")
-    return call.session.etcd
-
-
-def _failure(error: EtcdError, doing: str = "") -> GRPCError:
-    known = {status.value for status in Status}
-    status = Status(error.code) if error.code in known else Status.UNKNOWN
-    return GRPCError(status, f"{doing}{error}")
+    while True:
+        try:
+            with contextlib.suppress(EtcdUnreachableError):
+                if call.session.etcd:
+                    return await query(call.session.etcd)
+        except EtcdError as error:
+            raise GRPCError(Status.UNKNOWN, f"{prefix}{error}") from error
+        await asyncio.sleep(_RECONNECT)
 
 
 async def member_list(call: Call) -> machine_pb2.EtcdMemberListResponse:
-    """The members as a majority knows them, or as this member does (``query_local``)."""
-    etcd = _etcd(call, "member list")
-    try:
+    """List the members. ``query_local`` only chooses the endpoint: the read needs a leader either way."""
+
+    async def query(etcd: Etcd) -> tuple[Member, ...]:
         gateway = etcd.local() if call.request.query_local else etcd.cluster()
-        members = await gateway.members(local=call.request.query_local)
-    except EtcdError as error:
-        raise _failure(error) from error
+        return await gateway.requiring_leader().members()
+
+    members = await _query(call, "member list", query)
     found = [
         machine_pb2.EtcdMember(
             id=member.id,
@@ -53,11 +65,7 @@ async def member_list(call: Call) -> machine_pb2.EtcdMemberListResponse:
 
 async def status(call: Call) -> machine_pb2.EtcdStatusResponse:
     """What this member says of itself."""
-    etcd = _etcd(call, "etcd status")
-    try:
-        said = await etcd.local().status()
-    except EtcdError as error:
-        raise _failure(error, "failed to query etcd status: ") from error
+    said = await _query(call, "etcd status", lambda etcd: etcd.local().status(), "failed to query etcd status: ")
     numbers = {
         ours: int(said.get(theirs, 0))
         for ours, theirs in (
@@ -78,59 +86,67 @@ async def status(call: Call) -> machine_pb2.EtcdStatusResponse:
 
 async def remove_member(call: Call) -> machine_pb2.EtcdRemoveMemberByIDResponse:
     """Take a member out by its id; NotFound when there is none."""
-    etcd = _etcd(call, "etcd remove member")
-    try:
-        await etcd.remove(call.request.member_id)
-    except EtcdError as error:
-        if _NOT_FOUND in str(error):
-            raise GRPCError(Status.NOT_FOUND, str(error)) from error
-        raise _failure(error, "failed to remove member: ") from error
+    member = call.request.member_id
+    prefix = f"failed to remove member {member}: "
+
+    async def remove(etcd: Etcd) -> None:
+        try:
+            await etcd.remove(member)
+        except EtcdError as error:
+            if _NOT_FOUND in str(error):
+                raise GRPCError(Status.NOT_FOUND, f"{prefix}{error}") from error
+            raise
+
+    await _query(call, "etcd remove member", remove, f"failed to remove member: {prefix}")
     return machine_pb2.EtcdRemoveMemberByIDResponse(messages=[machine_pb2.EtcdRemoveMemberByID()])
 
 
 async def leave_cluster(call: Call) -> machine_pb2.EtcdLeaveClusterResponse:
     """Leave, stop etcd, lose its data."""
-    etcd = _etcd(call, "etcd leave")
-    try:
-        await etcd.leave()
-    except EtcdError as error:
-        raise _failure(error, "failed to leave cluster: ") from error
+    await _query(call, "etcd leave", Etcd.leave, "failed to leave cluster: ")
     return machine_pb2.EtcdLeaveClusterResponse(messages=[machine_pb2.EtcdLeaveCluster()])
 
 
 async def forfeit_leadership(call: Call) -> machine_pb2.EtcdForfeitLeadershipResponse:
     """Hand the lead over; says to whom, or nothing when this member does not lead."""
-    etcd = _etcd(call, "etcd forfeit leadership")
-    message = machine_pb2.EtcdForfeitLeadership()
-    try:
-        members = await etcd.local().members()
-        if len(members) == 1:
-            raise GRPCError(Status.UNKNOWN, "failed to forfeit leadership: cannot forfeit leadership, only one member")
-        if int((await etcd.local().status()).get("leader", 0)) == etcd.member:
-            heir = next(member for member in members if member.id != etcd.member and not member.is_learner)
-            await etcd.local().move_leader(heir.id)
-            message.member = heir.name
-    except EtcdError as error:
-        raise _failure(error, "failed to forfeit leadership: ") from error
-    return machine_pb2.EtcdForfeitLeadershipResponse(messages=[message])
+    successor = await _query(call, "etcd forfeit leadership", _forfeit, "failed to forfeit leadership: ")
+    return machine_pb2.EtcdForfeitLeadershipResponse(messages=[machine_pb2.EtcdForfeitLeadership(member=successor)])
+
+
+async def _forfeit(etcd: Etcd) -> str:
+    # GetLocalMemberID waits for a resource that exists only while the service is healthy.
+    leader = int((await etcd.local().status()).get("leader", 0))
+    if not (etcd.healthy and leader):
+        raise EtcdUnreachableError("the local member ID is not known")
+    members = await etcd.local().members()
+    if len(members) == 1:
+        raise EtcdError("cannot forfeit leadership, only one member")
+    if leader != etcd.member:
+        return ""
+    others = [member for member in members if member.id != etcd.member]
+    successor = min(others, key=lambda member: member.is_learner)
+    await etcd.local().move_leader(successor.id)
+    return successor.name
 
 
 async def snapshot(call: Call) -> AsyncIterator[Data]:
-    """The database, in pieces."""
-    etcd = _etcd(call, "etcd snapshot")
-    try:
-        data = await etcd.local().snapshot()
-    except EtcdError as error:
-        raise _failure(error, "failed reading etcd snapshot: ") from error
+    """Stream the database.
+
+    Talos only logs a read error, so the stream ends with OK when etcd dies (controlplane-etcd-killed-during-snapshot).
+    """
+    data = await _query(call, "etcd snapshot", lambda etcd: etcd.local().snapshot(), "failed reading etcd snapshot: ")
     for start in range(0, len(data), _CHUNK):
         yield Data(bytes=data[start : start + _CHUNK])
+        await asyncio.sleep(0)
+        if not (call.session.etcd and call.session.etcd.process.alive):
+            return
 
 
 async def recover(call: Call) -> machine_pb2.EtcdRecoverResponse:
     """Keep a snapshot for a bootstrap from it; the whole of it has arrived before this is called."""
     control_plane_only(call, "etcd recover")
     if not call.session.cri:
-        raise GRPCError(Status.FAILED_PRECONDITION, "etcd recovery is not available yet: there is no data directory")
+        raise GRPCError(Status.FAILED_PRECONDITION, "etcd service is not ready for recovery yet")
     call.session.machine.snapshot.write_bytes(b"".join(chunk.bytes for chunk in call.chunks))
     call.session.machine.record("etcd-snapshot-uploaded")
     return machine_pb2.EtcdRecoverResponse(messages=[machine_pb2.EtcdRecover()])
@@ -138,11 +154,7 @@ async def recover(call: Call) -> machine_pb2.EtcdRecoverResponse:
 
 async def defragment(call: Call) -> machine_pb2.EtcdDefragmentResponse:
     """Defragment this member alone."""
-    etcd = _etcd(call, "etcd defragment")
-    try:
-        await etcd.local().defragment()
-    except EtcdError as error:
-        raise _failure(error, "failed to defragment etcd: ") from error
+    await _query(call, "etcd defragment", lambda etcd: etcd.local().defragment(), "failed to defragment etcd: ")
     call.session.machine.record("etcd-defragmented")
     return machine_pb2.EtcdDefragmentResponse(messages=[machine_pb2.EtcdDefragment()])
 
@@ -160,11 +172,9 @@ async def alarm_disarm(call: Call) -> machine_pb2.EtcdAlarmDisarmResponse:
 
 
 async def _alarms(call: Call, *, disarm: bool) -> list[machine_pb2.EtcdMemberAlarm]:
-    etcd = _etcd(call, "etcd alarms")
-    try:
-        raised = await etcd.local().alarms(disarm=disarm)
-    except EtcdError as error:
-        raise _failure(error, "failed to read etcd alarms: ") from error
+    """Read the alarms. That is a raft proposal, so it hangs without a leader (controlplane-quorum-lost)."""
+    name, action = ("etcd alarm disarm", "disarm etcd alarm") if disarm else ("etcd alarm list", "list etcd alarms")
+    raised = await _query(call, name, lambda etcd: etcd.local().alarms(disarm=disarm), f"failed to {action}: ")
     kinds = machine_pb2.EtcdMemberAlarm.AlarmType
     return [machine_pb2.EtcdMemberAlarm(member_id=member, alarm=kinds.Value(kind)) for member, kind in raised]
 

@@ -1,6 +1,5 @@
 """Talking to a real etcd through its JSON gateway, with the certificates of the configuration."""
 
-import asyncio
 import base64
 import json
 from collections.abc import Mapping, Sequence
@@ -14,6 +13,7 @@ CLIENT_PORT = 2379
 PEER_PORT = 2380
 _TIMEOUT = 5.0  # real seconds: etcd keeps real time
 _CHANGE = 60.0  # Talos waits for what etcd says of a change of its members, which may take it 7 s and more
+_REQUIRE_LEADER = {"grpc-metadata-hasleader": "true"}  # what WithRequireLeader of etcd's client sends
 
 
 class EtcdError(Exception):
@@ -23,6 +23,10 @@ class EtcdError(Exception):
         """Keep etcd's own words."""
         super().__init__(message)
         self.code = code
+
+
+class EtcdUnreachableError(EtcdError):
+    """No endpoint answered. etcd's own client does not fail then: it waits for one until its deadline."""
 
 
 @dataclass(frozen=True)
@@ -39,10 +43,15 @@ class Member:
 class Gateway:
     """Calls to the etcd members at ``hosts``, the first that answers counts; raises EtcdError."""
 
-    def __init__(self, hosts: Sequence[str], client: Client) -> None:
+    def __init__(self, hosts: Sequence[str], client: Client, headers: Mapping[str, str] | None = None) -> None:
         """Remember where the members are, and who asks them."""
         self.hosts = tuple(hosts)
         self._client = client
+        self._headers = headers
+
+    def requiring_leader(self) -> "Gateway":
+        """Return a gateway whose calls fail at once, instead of waiting, on a member that has no leader."""
+        return Gateway(self.hosts, self._client, _REQUIRE_LEADER)
 
     async def call(self, path: str, body: Mapping[str, Any] | None = None, seconds: float = _TIMEOUT) -> dict[str, Any]:
         """One call with one answer."""
@@ -139,19 +148,21 @@ class Gateway:
         return base64.b64decode(found[0].get("value", "")).decode() if found else ""
 
     async def _post(self, path: str, body: Mapping[str, Any], seconds: float) -> Answer:
-        problem = EtcdError("no etcd endpoint is known")
+        unreachable = EtcdUnreachableError("no etcd endpoint is known")
+        refusal = None
         for host in self.hosts:
             try:
-                answer = await self._client.ask(host, CLIENT_PORT, path, method="POST", body=body, timeout=seconds)
-            except (OSError, TimeoutError, asyncio.CancelledError) as error:
-                if isinstance(error, asyncio.CancelledError):
-                    raise
-                problem = EtcdError(f"etcd at {written(host, CLIENT_PORT)} does not answer ({type(error).__name__})")
+                answer = await self._client.ask(
+                    host, CLIENT_PORT, path, method="POST", body=body, headers=self._headers, timeout=seconds
+                )
+            except OSError as error:
+                where = written(host, CLIENT_PORT)
+                unreachable = EtcdUnreachableError(f"etcd at {where} does not answer ({type(error).__name__})")
                 continue
             if answer.status == 200:
                 return answer
-            problem = _refusal(answer)
-        raise problem
+            refusal = _refusal(answer)
+        raise refusal or unreachable
 
 
 def text(value: str) -> str:

@@ -34,8 +34,6 @@ async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
     if session.etcd.bootstrapping:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
     request = call.request
-    if request.recover_etcd and not session.machine.snapshot.exists():
-        raise GRPCError(Status.FAILED_PRECONDITION, "no snapshot of etcd was uploaded to this machine")
     session.etcd.bootstrap(recover=request.recover_etcd, unchecked=request.recover_skip_hash_check)
     return machine_pb2.BootstrapResponse(messages=[machine_pb2.Bootstrap()])
 

@@ -131,12 +131,19 @@ async def test_a_cluster_without_a_majority_is_restored_from_a_snapshot(cluster:
     first = cluster.named("cp1")
     assert first.session and first.session.etcd
     await first.session.etcd.local().put("canary", b"sings")
-    data = b"".join(chunk.bytes for chunk in await cluster.stream(first, "EtcdSnapshot"))
+    chunks = await cluster.stream(first, "EtcdSnapshot")
+    assert {len(chunk.bytes) for chunk in chunks[:-1]} == {1024}
+    data = b"".join(chunk.bytes for chunk in chunks)
     copy = await cluster.stream(first, "Read", ReadRequest(path="/var/lib/etcd/member/snap/db"))
     assert copy[0].bytes[16:20] == data[16:20]
     for name in ("cp2", "cp3"):
         cluster.faults.set(name, "etcd-lost")
         await cluster.named(name).power_off()
+    await until(lambda: leaderless(cluster, "cp1"), "cp1 has no leader")
+    for local in (True, False):
+        with pytest.raises(GRPCError) as error:
+            await members(cluster, query_local=local)
+        assert (error.value.status, error.value.message) == (Status.UNKNOWN, "etcdserver: no leader")
     for name in ("cp2", "cp3"):
         await cluster.named(name).power_on()
     for name in CONTROL_PLANES[::-1]:
@@ -145,11 +152,12 @@ async def test_a_cluster_without_a_majority_is_restored_from_a_snapshot(cluster:
         await until(lambda: state(cluster, name) == "Preparing", f"{name} waits")  # noqa: B023
         cluster.faults.clear(name)
     await until(lambda: cluster.answers(first), "its API")
-    with pytest.raises(GRPCError, match="no snapshot of etcd was uploaded"):
-        await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
+    await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
+    await until(lambda: state(cluster, "cp1") == "Failed", "the service fails without a snapshot")
+    assert "no such file or directory" in cluster.events("etcd-restore-failed")[0]["why"]
     await cluster.call(first, "EtcdRecover", Data(bytes=data[:-40] + b"x" * 40))
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
-    await until(lambda: cluster.events("etcd-restore-failed"), "a damaged snapshot is refused")
+    await until(lambda: len(cluster.events("etcd-restore-failed")) == 2, "a damaged snapshot is refused")
     await cluster.call(first, "EtcdRecover", Data(bytes=data))
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
     await until(lambda: cluster.events("etcd-restored"), "the restore")
@@ -187,6 +195,10 @@ async def test_the_last_control_plane_that_is_reset_gracefully_comes_back_as_it_
     assert machine.disk.configuration and "not enough started members" in cluster.events("fatal", "cp1")[-1]["why"]
     await cluster.call(machine, "Reset", ResetRequest(graceful=False, reboot=True))
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
+
+
+async def leaderless(cluster: Lab, name: str) -> bool:
+    return not (await cluster.call(cluster.named(name), "EtcdStatus")).messages[0].member_status.leader
 
 
 def state(cluster: Lab, name: str) -> str:
