@@ -44,11 +44,12 @@ chaos: setup tools ## random edits, faults and kills of a cluster in the lab: ma
 	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)
 
 .PHONY: check
-check: setup ## formatting, lint, types, the import table
+check: setup ## formatting, lint, types, import contracts
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy .
-	$(BIN)/python -m pytest -q tests/test_rooms.py
+	$(BIN)/lint-imports --no-cache --no-logo
+	$(BIN)/python -m pytest -q tests/test_architecture.py
 
 .PHONY: format
 format: setup ## format the code

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.stack.rehearsal import CHECKOUT
-from tests.test_rooms import ROOMS
+from tests.test_architecture import PACKAGES
 
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.40.0.111", "workers": "10.40.0.121", "network.vip": "10.40.0.5"}
@@ -50,7 +50,7 @@ def test_an_installation_adds_one_name_with_every_room_below_it(packages: Path, 
     rooms = {
         path.name for path in (packages / "talos_stacks").iterdir() if path.is_dir() and path.name != "__pycache__"
     }
-    assert rooms == set(ROOMS) - {"bench", "release", "talos_stacks", "__main__.py"} | {"docs", "patches", "pipelines"}
+    assert rooms == set(PACKAGES) - {"bench", "release", "talos_stacks"} | {"docs", "patches", "pipelines"}
     asked = "from importlib.util import find_spec; print([find_spec(name) for name in ('lab', 'engine', 'provider')])"
     assert run(packages, "python", "-c", asked, cwd=tmp_path) == "[None, None, None]\n"
 
