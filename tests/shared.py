@@ -9,11 +9,11 @@ _ROOT = Path(__file__).resolve().parents[2] / "shared"
 
 
 def shared(path: str) -> Path:
-    """Return a file of the shared folder; where it is missing, CI fails and other machines skip the test."""
+    """Return a file of the shared folder; skip the test without it, but fail in CI if only the file is missing."""
     file = _ROOT / path
     if not file.exists():
         message = f"../shared/{path} is missing beside the checkout"
-        if os.environ.get("CI"):
+        if os.environ.get("CI") and _ROOT.exists():
             pytest.fail(message)
         pytest.skip(message)
     return file
