@@ -218,11 +218,22 @@ async def test_a_control_plane_that_is_only_slow_waits_for_the_health_of_the_oth
 async def test_a_sick_machine_that_has_no_change_is_not_waited_for_long(
     health: Health, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(turns, "LATE", 0)
+    timeouts = []
+
+    async def expire(awaitable, timeout):
+        awaitable.close()
+        timeouts.append(timeout)
+        raise TimeoutError
+
+    monkeypatch.setattr(asyncio, "wait_for", expire)
     health.ill.add("lab-controlplane-03")
     health.back.set()
-    (change,) = changes(stack(), "lab-controlplane-01")
-    await change.run()
+    topology = stack()
+    (change,) = changes(topology, "lab-controlplane-01")
+    async with asyncio.timeout(60):  # a hang fails here, not at the timeout of the suite
+        await change.run()
+    assert timeouts == [turns.LATE] and topology.rollout.timeout > turns.LATE
+    assert health.stood_by == ["lab-controlplane-01"]
 
 
 async def test_a_healthy_worker_waits_for_the_sick_and_a_sick_one_for_no_worker(health: Health) -> None:

@@ -1,5 +1,6 @@
 """Nodes in short and in full, each place still told by the line that it has in the file."""
 
+from copy import deepcopy
 from typing import Any
 
 import pytest
@@ -75,8 +76,13 @@ def test_the_lab_has_a_machine_for_each(tmp_path: Any) -> None:
     assert len(stack.nodes) == 45 and stack.control_planes == ["10.0.0.101", "10.0.0.102", "10.0.0.103"]
 
 
-@pytest.mark.parametrize(
-    "raw", [None, [], {}, {"nodes": None}, {"nodes": [None, 3, "x", {"count": []}, {"name": [1]}]}]
-)
+@pytest.mark.parametrize("raw", [None, [], {}, {"nodes": None}, {"nodes": [None, 3, "x", {"name": [1]}]}])
 def test_what_is_no_list_of_nodes_is_left_to_who_refuses_it(raw: Any) -> None:
-    in_full(raw)
+    result = in_full(deepcopy(raw))
+    assert (result.cluster, result.faults) == (raw, ())
+
+
+def test_invalid_count_is_reported_and_its_entry_is_kept():
+    result = in_full({"nodes": [None, {"name": "worker", "count": []}]})
+    assert result.cluster == {"nodes": [None, {"name": "worker"}]}
+    assert [str(fault).partition(":")[0] for fault in result.faults] == ["nodes[1].count"]

@@ -55,9 +55,14 @@ async def test_what_a_site_does_not_have_is_refused(described: Plugin, changes: 
     assert told in await failing(described.create(VM, vm(**changes)))
 
 
-async def test_a_machine_is_made_where_the_site_has_all_that_it_needs(described: Plugin) -> None:
-    await described.create(VM, vm(nodeName="pve2", hostpcis=GPU, tpmState={"datastoreId": "ceph"}))
-    await described.create(VM, vm(nodeName="pve3", vmId=123, tpmState={"datastoreId": "fast"}))
+async def test_a_machine_is_made_where_the_site_has_all_that_it_needs(described: Plugin, world) -> None:
+    with_gpu = vm(name="gpu", nodeName="pve2", hostpcis=GPU, tpmState={"datastoreId": "ceph"})
+    on_local_disk = vm(name="local", nodeName="pve3", vmId=123, tpmState={"datastoreId": "fast"})
+    created = [(await described.create(VM, inputs))[1] for inputs in (with_gpu, on_local_disk)]
+    placed = [(state["vmId"], state["nodeName"], state["tpmState"]["datastoreId"]) for state in created]
+    assert placed == [(122, "pve2", "ceph"), (123, "pve3", "fast")]
+    assert [device["mapping"] for device in created[0]["hostpcis"]] == ["gpu0"]
+    assert [call[1] for call in world.asked if call[0] == "create"] == ["gpu", "local"]
 
 
 @pytest.mark.parametrize(("datastore", "content"), [("ceph", "import"), ("fast", "iso")])
