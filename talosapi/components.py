@@ -103,8 +103,9 @@ def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Ar
                 yield Argument(component.name, "feature gate", name.partition("=")[0].strip(), where)
             elif flag == _ADMISSION:
                 yield Argument(component.name, "admission plugin", name.strip(), where)
-    for gate in (of.get("extraConfig") or {}).get("featureGates") or ():
-        yield Argument(component.name, "feature gate", gate, f"{place}extraConfig.featureGates.{gate}")
+    key = "config" if document.get("kind") else "extraConfig"
+    for gate in (of.get(key) or {}).get("featureGates") or ():
+        yield Argument(component.name, "feature gate", gate, f"{place}{key}.featureGates.{gate}")
 
 
 def documents_in(configuration: str) -> list[yaml.MappingNode]:

@@ -11,47 +11,82 @@ def _words(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
-# Sources: Kubernetes's changelogs, and the list of removed feature gates in its documentation.
+# The gates that the previous minor version registers and this one does not. Source: pkg/features/kube_features.go of
+# k8s.io/kubernetes and k8s.io/apiserver, and from 1.32 on versioned_feature_list.yaml of k8s.io/kubernetes.
 _GATES: Mapping[int, frozenset[str]] = {
-    29: frozenset(),
+    29: _words(
+        """
+        CSIMigrationvSphere CronJobTimeZone DownwardAPIHugePages GRPCContainerProbe JobMutableNodeSchedulingDirectives
+        JobTrackingWithFinalizers LegacyServiceAccountTokenNoAutoGeneration MultiCIDRRangeAllocator OpenAPIV3
+        ProbeTerminationGracePeriod RetroactiveDefaultStorageClass SeccompDefault TopologyManager
+        """
+    ),
     30: _words(
         """
-        ExpandedDNSConfig ExperimentalHostUserNamespaceDefaultingGate IPTablesOwnershipCleanup KubeletPodResources
-        KubeletPodResourcesGetAllocatable MinimizeIPTablesRestore ProxyTerminatingEndpoints RemoveSelfLink
+        APISelfSubjectReview CSIMigrationAzureFile ExpandedDNSConfig ExperimentalHostUserNamespaceDefaulting
+        IPTablesOwnershipCleanup KubeletPodResources KubeletPodResourcesGetAllocatable
+        LegacyServiceAccountTokenTracking MinimizeIPTablesRestore ProxyTerminatingEndpoints RemoveSelfLink
+        SecurityContextDeny
         """
     ),
     31: _words(
         """
-        APIPriorityAndFairness CSINodeExpandSecret ConsistentHTTPGetHandlers
-        DefaultHostNetworkHostPortsInPodTemplates ServiceNodePortStaticSubrange SkipReadOnlyValidationGCE
+        APIPriorityAndFairness CSIMigrationRBD CSINodeExpandSecret ConsistentHTTPGetHandlers
+        CustomResourceValidationExpressions DefaultHostNetworkHostPortsInPodTemplates InTreePluginAWSUnregister
+        InTreePluginAzureDiskUnregister InTreePluginAzureFileUnregister InTreePluginGCEUnregister
+        InTreePluginOpenStackUnregister InTreePluginRBDUnregister InTreePluginvSphereUnregister JobReadyPods
+        ReadWriteOncePod ServiceNodePortStaticSubrange SkipReadOnlyValidationGCE
         """
     ),
     32: _words(
         """
-        AllowServiceLBStatusOnNonLB CloudDualStackNodeIPs DRAControlPlaneController HPAContainerMetrics KMSv2 KMSv2KDF
+        CloudDualStackNodeIPs DRAControlPlaneController HPAContainerMetrics KMSv2 KMSv2KDF
         LegacyServiceAccountTokenCleanUp MinDomainsInPodTopologySpread NewVolumeManagerReconstruction
-        NodeOutOfServiceVolumeDetach ServerSideApply ServerSideFieldValidation StableLoadBalancerNodeSet
+        NodeOutOfServiceVolumeDetach PodHostIPs ServerSideApply ServerSideFieldValidation StableLoadBalancerNodeSet
         ValidatingAdmissionPolicy ZeroLimitedNominalConcurrencyShares
         """
     ),
     33: _words(
         """
-        AppArmor AppArmorFields CPUManager DisableCloudProviders DisableKubeletCloudCredentialProviders
-        JobPodFailurePolicy KubeProxyDrainingTerminatingNodes PDBUnhealthyPodEvictionPolicy
-        PersistentVolumeLastPhaseTransitionTime VolumeCapacityPriority
+        APIListChunking AdmissionWebhookMatchConditions AggregatedDiscoveryEndpoint AppArmor AppArmorFields CPUManager
+        DisableCloudProviders DisableKubeletCloudCredentialProviders EfficientWatchResumption JobPodFailurePolicy
+        KubeProxyDrainingTerminatingNodes PDBUnhealthyPodEvictionPolicy PersistentVolumeLastPhaseTransitionTime
+        RemainingItemCount VolumeCapacityPriority WatchBookmark
         """
     ),
-    34: _words("DevicePluginCDIDevices LegacySidecarContainers PodDisruptionConditions"),
-    35: _words("SizeMemoryBackedVolumes UserNamespacesHostNetworkSupport"),
+    34: _words(
+        """
+        DevicePluginCDIDevices ElasticIndexedJob LegacySidecarContainers PodDisruptionConditions
+        StatefulSetStartOrdinal
+        """
+    ),
+    35: _words(
+        """
+        AllowServiceLBStatusOnNonLB ComponentSLIs CronJobsScheduledAnnotation LoadBalancerIPMode PodIndexLabel
+        ProbeHostPodSecurityStandards SizeMemoryBackedVolumes StatefulSetAutoDeletePVC StrictCostEnforcementForVAP
+        StrictCostEnforcementForWebhooks UserNamespacesPodSecurityStandards
+        """
+    ),
     36: _words(
-        "CSIMigrationPortworx HonorPVReclaimPolicy InTreePluginPortworxUnregister"
-        " WatchFromStorageWithoutResourceVersion"
+        """
+        CSIMigrationPortworx HonorPVReclaimPolicy InPlacePodVerticalScalingAllocatedStatus
+        InTreePluginPortworxUnregister MemoryManager ServiceTrafficDistribution StructuredAuthorizationConfiguration
+        TopologyAwareHints WatchFromStorageWithoutResourceVersion
+        """
     ),
     37: _words(
-        "AnyVolumeDataSource DeclarativeValidationTakeover GangScheduling PreventStaticPodAPIReferences"
-        " WorkloadAwarePreemption"
+        """
+        APIServerTracing AnonymousAuthConfigurableEndpoints AnyVolumeDataSource AuthorizeNodeWithSelectors
+        AuthorizeWithSelectors BtreeWatchCache ConsistentListFromCache GangScheduling JobBackoffLimitPerIndex
+        JobPodReplacementPolicy JobSuccessPolicy LogarithmicScaleDown OrderedNamespaceDeletion PodLifecycleSleepAction
+        PodLifecycleSleepActionAllowZero PreventStaticPodAPIReferences RelaxedDNSSearchValidation
+        ResilientWatchCacheInitialization RetryGenerateName SchedulerQueueingHints SidecarContainers
+        StreamingCollectionEncodingToJSON StreamingCollectionEncodingToProtobuf StructuredAuthenticationConfiguration
+        WorkloadAwarePreemption
+        """
     ),
 }
+# Source: Kubernetes's changelogs.
 _FLAGS: Mapping[int, _Removed] = {
     31: {
         "kubelet": _words("keep-terminated-pod-volumes iptables-masquerade-bit iptables-drop-bit"),
