@@ -1,7 +1,9 @@
 """What Talos itself does with its Node: cordon and drain it before it goes down, and uncordon it when it is back."""
 
+import asyncio
 import ssl
 from collections.abc import Iterator, Mapping
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from lab.machine.kubelet import API_PORT
@@ -37,20 +39,46 @@ async def cordon(session: "Session") -> bool:
 
 
 async def drain(session: "Session") -> None:
-    """Evict what can be evicted and wait for it; what a budget keeps is left, for the reboot comes all the same."""
-    clock = session.machine.world.clock
+    """List the Node's pods once and evict them. A pod that a budget keeps for five minutes is left running.
+
+    Source: Talos v1.12.11, pkg/kubernetes/kubernetes.go.
+    """
+    listed = await _ask(session, f"/api/v1/pods?fieldSelector=spec.nodeName={session.hostname}")
+    items = listed.json().get("items", ()) if listed and listed.status == HTTPStatus.OK else ()
+    pods = [pod["metadata"] for pod in items if _evictable(pod["metadata"])]
+    gone = await asyncio.gather(*(_evict(session, metadata) for metadata in pods))
+    if left := [metadata["name"] for metadata, is_gone in zip(pods, gone, strict=True) if not is_gone]:
+        session.machine.record("drain-failed", pods=left)
+
+
+async def _evict(session: "Session", metadata: Mapping[str, Any]) -> bool:
+    """Evict one pod and return whether it is gone. Only a refusal by a budget is retried."""
+    place = {"name": metadata["name"], "namespace": metadata["namespace"]}
+    options = {"gracePeriodSeconds": _GRACE}
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": place, "deleteOptions": options}
+    path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
     for _ in range(int(_DRAIN / _PAUSE)):
-        listed = await _ask(session, f"/api/v1/pods?fieldSelector=spec.nodeName={session.hostname}")
-        pods = [pod["metadata"] for pod in listed.json().get("items", ())] if listed and listed.status == 200 else []
-        if not (left := [metadata for metadata in pods if _evictable(metadata)]):
-            return
-        for metadata in left:
-            place = {"name": metadata["name"], "namespace": metadata["namespace"]}
-            eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": place}
-            path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/eviction"
-            await _ask(session, path, "POST", {**eviction, "deleteOptions": {"gracePeriodSeconds": _GRACE}}, _JSON)
-        await clock.sleep(_PAUSE, at_least=_POLL)
-    session.machine.record("drain-failed", pods=[metadata["name"] for metadata in left])
+        answer = await _ask(session, f"{path}/eviction", "POST", eviction, _JSON)
+        if answer is None:
+            return False
+        if answer.status < HTTPStatus.BAD_REQUEST:
+            return await _wait_for_deletion(session, path, metadata["uid"])
+        if answer.status != HTTPStatus.TOO_MANY_REQUESTS:
+            return answer.status == HTTPStatus.NOT_FOUND
+        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
+    return False
+
+
+async def _wait_for_deletion(session: "Session", path: str, uid: str) -> bool:
+    """Return whether the pod is deleted, or replaced by another of its name, within its grace period."""
+    for _ in range(int(_GRACE / _PAUSE)):
+        answer = await _ask(session, path)
+        if answer and answer.status == HTTPStatus.NOT_FOUND:
+            return True
+        if answer and answer.status == HTTPStatus.OK and answer.json()["metadata"]["uid"] != uid:
+            return True
+        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
+    return False
 
 
 async def uncordon(session: "Session") -> None:
@@ -67,9 +95,9 @@ def _cordoned(node: Mapping[str, Any]) -> bool:
 
 
 def _evictable(metadata: Mapping[str, Any]) -> bool:
-    owners = metadata.get("ownerReferences") or ()
+    controllers = [owner["kind"] for owner in metadata.get("ownerReferences") or () if owner.get("controller")]
     mirrored = _MIRROR in (metadata.get("annotations") or {})
-    return bool(owners) and not mirrored and all(owner.get("kind") != "DaemonSet" for owner in owners)
+    return bool(controllers) and not mirrored and "DaemonSet" not in controllers
 
 
 async def _node(session: "Session") -> dict[str, Any] | None:

@@ -36,6 +36,7 @@ class Api:
     """``budget``: how many more evictions are allowed, None for any number. ``fails``: calls answered with 503 yet.
 
     ``budgets`` are those of the list; ``selectors`` are the label selectors that pods were asked for by.
+    ``arrivals``: the pod that is bound to the Node when one of this name is evicted.
     ``refusals``: the status of each of the next evictions. ``others``: more objects, by their resource.
     """
 
@@ -44,6 +45,7 @@ class Api:
     budget: int | None = None
     fails: int = 0
     refusals: list[int] = field(default_factory=list)
+    arrivals: dict[str, Json] = field(default_factory=dict)
     evicted: list[str] = field(default_factory=list)
     budgets: list[Json] = field(default_factory=list)
     selectors: list[str] = field(default_factory=list)
@@ -59,6 +61,9 @@ class Api:
         if self.fails:
             self.fails -= 1
             raise httpx.ConnectError("connection refused")
+        return self._routed(request)
+
+    def _routed(self, request: httpx.Request) -> httpx.Response:
         match request.method, request.url.path.strip("/").split("/"):
             case "GET", ["api", "v1", "nodes"]:
                 return httpx.Response(200, json={"items": list(self.nodes.values())})
@@ -77,6 +82,8 @@ class Api:
             case "GET", ["api", "v1", "namespaces", _, "pods"]:
                 self.selectors.append(request.url.params["labelSelector"])
                 return httpx.Response(200, json={"items": self.pods})
+            case "GET", ["api", "v1", "namespaces", _, "pods", name] if found := self._pod(name):
+                return httpx.Response(200, json=found)
             case "POST", ["api", "v1", "namespaces", _, "pods", name, "eviction"]:
                 return self._evicted(name, json.loads(request.content))
         return _status(404, "the server could not find the requested resource")
@@ -87,11 +94,14 @@ class Api:
         self.nodes[name] = _merge(self.nodes[name], patch)
         return httpx.Response(200, json=self.nodes[name])
 
+    def _pod(self, name: str) -> Json | None:
+        return next((p for p in self.pods if p["metadata"]["name"] == name), None)
+
     def _evicted(self, name: str, eviction: Json) -> httpx.Response:
-        found = next((p for p in self.pods if p["metadata"]["name"] == name), None)
+        found = self._pod(name)
         if found is None:
             return _status(404, f'pods "{name}" not found')
-        if eviction["deleteOptions"]["preconditions"]["uid"] != found["metadata"]["uid"]:
+        if eviction["deleteOptions"].get("preconditions") not in (None, {"uid": found["metadata"]["uid"]}):
             return _status(409, "the UID in the precondition does not match")
         if self.refusals:
             return _status(self.refusals.pop(0), "a webhook denied the request")
@@ -100,6 +110,8 @@ class Api:
         self.budget = None if self.budget is None else self.budget - 1
         self.evicted.append(name)
         self.pods.remove(found)
+        if name in self.arrivals:
+            self.pods.append(self.arrivals.pop(name))
         return httpx.Response(201, json={"kind": "Status", "status": "Success"})
 
 

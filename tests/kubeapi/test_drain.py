@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from kubeapi import DrainError, drain
-from tests.kubeapi.server import Api, pod
+from tests.kubeapi.server import Api, Json, pod
 
 
 async def test_pods_are_evicted_and_those_that_belong_to_the_machine_stay() -> None:
@@ -59,3 +59,45 @@ async def test_any_other_refusal_holds_a_pod_as_a_budget_does() -> None:
             await drain(client, "a", timeout=0)
         await drain(client, "a", timeout=60, pause=0)
     assert api.evicted == ["one"]
+
+
+def tolerating(name: str, toleration: dict[str, str], owner: str = "ReplicaSet") -> Json:
+    return {**pod(name, "a", owner), "spec": {"nodeName": "a", "tolerations": [toleration]}}
+
+
+@pytest.mark.parametrize(
+    ("toleration", "stays"),
+    [
+        ({"operator": "Exists"}, True),
+        ({"operator": "Exists", "effect": "NoSchedule"}, True),
+        ({"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}, True),
+        ({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}, True),
+        ({"key": "node.kubernetes.io/unschedulable", "value": "true"}, False),
+        ({"operator": "Exists", "effect": "NoExecute"}, False),
+        ({"key": "dedicated", "operator": "Exists"}, False),
+    ],
+)
+async def test_pod_that_arrives_during_the_drain_stays_only_if_it_tolerates_the_cordon(
+    toleration: dict[str, str], stays: bool
+) -> None:
+    late = tolerating("late", toleration, owner="Job")
+    api = Api(pods=[tolerating("first", toleration)], arrivals={"first": late})
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == (["first"] if stays else ["first", "late"])
+
+
+@pytest.mark.parametrize(("owner", "name"), [("ReplicaSet", "second"), ("StatefulSet", "first"), ("", "first")])
+async def test_replacement_that_is_pinned_to_the_node_is_not_evicted_again(owner: str, name: str) -> None:
+    replacement = pod(name, "a", owner, uid="another")
+    api = Api(pods=[pod("first", "a", owner)], arrivals={"first": replacement})
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert (api.evicted, api.pods) == (["first"], [replacement])
+
+
+async def test_pod_that_tolerates_the_cordon_is_waited_for_if_it_was_there_first() -> None:
+    api = Api(pods=[tolerating("operator", {"operator": "Exists"})], refusals=[429, 429])
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == ["operator"]
