@@ -4,17 +4,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 from itertools import takewhile
-from typing import Any
 
 from findings import Path
 from machineconfig.checks.living import ENCRYPTION_KEYS, both, read_once
 from machineconfig.differences import Change, compare
 from machineconfig.paths import MAIN, Documents, written
 from machinery.fields import field_of
+from machinery.goform import bytes_of
+from machinery.values import get
 
 _NEVER_REBOOTS = 14
 """The first minor version of Talos that never reboots by itself for a configuration."""
 _INSTALLER = ("machine", "install", "image")
+_REGISTRIES = ("machine", "registries", "config")
+_SIZE_LIMITS = (("provisioning", "maxSize"), ("provisioning", "grow"))
 _DEEPEST = 3
 """How many steps of a path are told."""
 
@@ -83,12 +86,18 @@ _NEWER = {
     **_table(
         {
             Impact.SERVICE: "machine.baseRuntimeSpecOverrides",
-            Impact.REBOOT: "machine.env machine.files machine.disks machine.systemDiskEncryption",
+            Impact.REBOOT: """
+                machine.env machine.files machine.disks machine.systemDiskEncryption machine.features.diskQuotaSupport
+            """,
         }
     ),
 }
 _KINDS: Mapping[str, Impact] = {
     "EnvironmentConfig": Impact.REBOOT,
+    # Only the boot starts sandboxd, and CRI's next start waits for it (Talos v1.14.0-rc.1, system/services/cri.go).
+    "SecurityProfileConfig": Impact.REBOOT,
+    # containerd and other Go services load the system's CAs once, and Talos restarts none of them for new ones.
+    "TrustedRootsConfig": Impact.REBOOT,
     "ExtensionServiceConfig": Impact.SERVICE,
     "HostnameConfig": Impact.IDENTITY,
     "KubeEtcdEncryptionConfig": Impact.SERVICE,
@@ -101,6 +110,12 @@ _KINDS: Mapping[str, Impact] = {
     ),
 }
 """Documents that are not taken into use as they come."""
+_RESTARTING_KINDS = (
+    *("ContainerConfig", "CRIBaseRuntimeSpecConfig", "CRICustomizationConfig", "KubeAdmissionControlConfig"),
+    *("KubeAPIServerConfig", "KubeAuthenticationConfig", "KubeAuthorizerConfig", "KubeControllerManagerConfig"),
+    *("KubeCredentialProviderConfig", "KubeSchedulerConfig", "KubeletConfig"),
+)
+"""Documents that restart a service or a static pod, also for keys that have no v1alpha1 field."""
 
 
 def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = False) -> tuple[Effect, ...]:
@@ -110,8 +125,10 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
     """
     once = read_once(old, new)
     table = {**_MAIN, **(_NEWER if minor >= _NEVER_REBOOTS else _OLDER)}
-    if any(module not in _modules(new) for module in _modules(old)):
-        table = {**table, "machine.kernel": Impact.REBOOT}  # only what is added is loaded at once
+    # Talos loads added modules at once, but never unloads one or changes its parameters.
+    modules = Impact.LIVE if all(module in _modules(new) for module in _modules(old)) else Impact.REBOOT
+    table["machine.kernel"] = modules
+    kinds = {**_KINDS, "KernelModuleConfig": modules}
 
     def impact(change: Change) -> Impact:
         if change.path[-1] in ENCRYPTION_KEYS and not any(each.holds(change.place) for each in once):
@@ -120,13 +137,17 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         place = change.path if change.document == MAIN else field_of(kind, change.path)
         if upgrades and place == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
+        if _is_registry_credential(change):
+            # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
+            return Impact.SERVICE if minor >= _NEVER_REBOOTS else Impact.REBOOT
         if change.document == MAIN:
             return _nearest(table, change.path)
         if field := next((each for each in once if each.holds(change.place)), None):
             return Impact.REBOOT if field.path.endswith(".keys") else Impact.REINSTALL
-        if kind in _KINDS:
-            return _KINDS[kind]
-        return _nearest(table, place) if place else Impact.LIVE
+        if change.path in _SIZE_LIMITS and (kind == "VolumeConfig" or change.document in old.keys() & new.keys()):
+            return Impact.REBOOT if _volume_grows(change.document, old, new) else Impact.NOTHING
+        default = Impact.SERVICE if kind in _RESTARTING_KINDS else Impact.LIVE
+        return kinds.get(kind, _nearest(table, place) if place else default)
 
     found = dict[str, Impact]()
     for change in compare(old, new):
@@ -164,6 +185,34 @@ def _told(path: Path) -> Path:
     return tuple(takewhile(lambda part: isinstance(part, str), path))[:_DEEPEST]
 
 
-def _modules(side: Documents) -> list[Any]:
-    kernel = (side.get(MAIN) or {}).get("machine", {}).get("kernel") or {}
-    return kernel.get("modules") or []
+def _modules(side: Documents) -> list[tuple[object, object]]:
+    """Return each kernel module's name and parameters, from the v1alpha1 field and from documents."""
+    documents = (values for title, values in side.items() if title.startswith("KernelModuleConfig/"))
+    modules = (*(get(side.get(MAIN), "machine", "kernel", "modules") or ()), *documents)
+    return [(get(module, "name"), get(module, "parameters") or []) for module in modules]
+
+
+def _is_registry_credential(change: Change) -> bool:
+    if change.document == MAIN:
+        return change.path[:3] == _REGISTRIES and change.path[4:5] == ("auth",)
+    return change.document.startswith("RegistryAuthConfig/")
+
+
+def _volume_grows(title: str, old: Documents, new: Documents) -> bool:
+    """Tell whether an existing volume may get larger. Talos grows one only at boot, and never shrinks one.
+
+    Source: Talos v1.14.0-rc.1, controllers/block/volume_manager.go.
+    """
+    before, after = (get(side.get(title), "provisioning") or {} for side in (old, new))
+    grows_by_default = title == "VolumeConfig/EPHEMERAL"
+    if not after.get("grow", grows_by_default):
+        return False
+    old_limit, new_limit = before.get("maxSize"), after.get("maxSize")
+    if not before.get("grow", grows_by_default) or not new_limit:
+        return True
+    if not old_limit:
+        return False
+    try:
+        return bytes_of(str(new_limit)) > bytes_of(str(old_limit))
+    except ValueError:
+        return True  # a percentage or a negative size depends on the disk

@@ -166,3 +166,78 @@ def test_a_document_that_comes_or_goes_is_told_in_one_line_with_the_most_that_it
     assert found(new, "", 13) == [("UserVolumeConfig/data is gone", Impact.LIVE)]
     proxy = "apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {a: b}\n"
     assert found("", proxy, 13) == [("EnvironmentConfig is new", Impact.REBOOT)]
+
+
+def impacts(before: str, after: str, minor: int) -> set[Impact]:
+    """Compare two sets of documents beside an empty v1alpha1 document."""
+    sides = (documents(side if "version:" in side else f"version: v1alpha1\n---\n{side}") for side in (before, after))
+    return {effect.impact for effect in effects(*sides, minor)}
+
+
+def document(kind: str, rest: str) -> str:
+    return f"apiVersion: v1alpha1\nkind: {kind}\n{rest}\n"
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "version: v1alpha1\nmachine: {registries: {config: {r.example.net: {auth: {password: PASSWORD}}}}}",
+        document("RegistryAuthConfig", "name: r.example.net\npassword: PASSWORD"),
+    ],
+)
+@pytest.mark.parametrize(("minor", "impact"), [(12, Impact.REBOOT), (13, Impact.REBOOT), (14, Impact.SERVICE)])
+def test_registry_credentials_need_a_new_containerd(template: str, minor: int, impact: Impact) -> None:
+    first, second = template.replace("PASSWORD", "a"), template.replace("PASSWORD", "b")
+    for before, after in (("", first), (first, second), (second, "")):
+        assert impacts(before, after, minor) == {impact}
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "machine: {registries: {config: {auth: {tls: {insecureSkipVerify: true}}}}}",
+        "machine: {registries: {mirrors: {docker.io: {endpoints: ['https://r.example.net']}}}}",
+    ],
+)
+def test_registry_mirrors_and_tls_settings_need_no_reboot(change: str) -> None:
+    assert {impact for _, impact in found("", change, 13)} == {Impact.LIVE}
+
+
+@pytest.mark.parametrize(
+    ("added", "impact"),
+    [
+        (document("SecurityProfileConfig", "workloadIsolation: true"), Impact.REBOOT),
+        (document("TrustedRootsConfig", "name: corp\ncertificates: pem"), Impact.REBOOT),
+        ("version: v1alpha1\nmachine: {features: {diskQuotaSupport: true}}", Impact.REBOOT),
+        (document("CRICustomizationConfig", "name: a\ncontent: b"), Impact.SERVICE),
+        (document("KubeAdmissionControlConfig", "name: a\nconfiguration: {b: c}"), Impact.SERVICE),
+        (document("KubeletConfig", "defaultRuntimeSeccompProfileEnabled: true"), Impact.SERVICE),
+    ],
+)
+def test_settings_read_at_start_are_not_live_on_talos_1_14(added: str, impact: Impact) -> None:
+    assert impacts("", added, 14) == impacts(added, "", 14) == {impact}
+
+
+def test_kernel_module_document_needs_a_reboot_only_to_unload_or_change_a_module() -> None:
+    plain = document("KernelModuleConfig", "name: zfs")
+    tuned = document("KernelModuleConfig", "name: zfs\nparameters: [zfs_arc_max=1]")
+    field = "version: v1alpha1\nmachine: {kernel: {modules: [{name: zfs}]}}"
+    assert impacts("", tuned, 14) == impacts(field, plain, 14) == {Impact.LIVE}
+    assert impacts(plain, tuned, 14) == impacts(plain, "", 14) == {Impact.REBOOT}
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "before", "after", "impact"),
+    [
+        ("VolumeConfig", "EPHEMERAL", "maxSize: 900MiB", "maxSize: 20GiB", Impact.REBOOT),
+        ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "maxSize: 80%", Impact.REBOOT),
+        ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "", Impact.REBOOT),
+        ("VolumeConfig", "EPHEMERAL", "maxSize: 20GiB", "maxSize: 10GiB", Impact.NOTHING),
+        ("VolumeConfig", "EPHEMERAL", "", "maxSize: 10GiB", Impact.NOTHING),
+        ("UserVolumeConfig", "data", "maxSize: 1GiB", "maxSize: 2GiB", Impact.NOTHING),
+        ("UserVolumeConfig", "data", "maxSize: 1GiB", "maxSize: 1GiB, grow: true", Impact.REBOOT),
+    ],
+)
+def test_volume_grows_only_at_boot(kind: str, name: str, before: str, after: str, impact: Impact) -> None:
+    old, new = (document(kind, f"name: {name}\nprovisioning: {{minSize: 1MB, {each}}}") for each in (before, after))
+    assert impacts(old, new, 13) == {impact}
