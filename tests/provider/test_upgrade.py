@@ -227,11 +227,21 @@ async def test_an_image_that_is_not_there_is_named_and_nothing_is_changed(cluste
 
 async def test_an_image_is_pulled_again_where_the_connection_breaks(cluster: Lab) -> None:
     way = Way(cluster, "w1")
-    cluster.faults.set("w1", "drop", every=2)
-    async with Client(way.release.machine.address, way.lab.credentials(), attempts=2) as client:
-        await client.pull(way.release.image)
-        await client.pull(way.release.image)
-    cluster.faults.clear("w1")
+    pull = Client.pull
+
+    async def pull_with_first_call_dropped(client, image, **options):
+        cluster.faults.set("w1", "drop", every=2)
+        cluster.faults.drops("w1")  # counts one call, so the next one is dropped
+        try:
+            await pull(client, image, **options)
+        finally:
+            cluster.faults.clear("w1")
+
+    with patch.object(Client, "pull", pull_with_first_call_dropped):
+        await way.go()
+    pulls = [entry for entry in cluster.journal.entries[way.since :] if entry.get("method") == "Pull"]
+    assert [entry.get("lost", False) for entry in pulls] == [True, False]
+    assert (way.machine.version, way.happened("installed")) == (way.version, 1)
 
 
 async def test_a_machine_that_rolled_back_is_named_and_tried_again_by_the_next_run(cluster: Lab) -> None:
