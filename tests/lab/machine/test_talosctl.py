@@ -1,6 +1,7 @@
 """Talos's own client against simulated machines, where it is installed."""
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 
@@ -40,6 +41,12 @@ async def talosctl(cluster: Lab, tmp_path: Path) -> AsyncIterator[Talosctl]:
         return output.decode()
 
     yield run
+
+
+async def follows_installer(talosctl):
+    """From 1.13 on, talosctl upgrades through LifecycleService and prints what the installer logs."""
+    client = re.search(r"v1\.(\d+)\.", await talosctl("version", "--client", "--short"))
+    return int(client[1]) >= 13
 
 
 async def test_version_members_services_and_memory(cluster: Lab, talosctl: Talosctl) -> None:
@@ -102,7 +109,10 @@ async def test_a_reboot_and_an_upgrade_are_followed_to_their_end(cluster: Lab, t
     cluster.faults.set("w1", "reboot-late", **LATE)
     assert "post check passed" in await talosctl("reboot", "-n", worker, "--wait", "--timeout", "60s")
     said = await talosctl("upgrade", "-n", worker, "--image", NEXT, "--timeout", "60s")
-    assert "installation of v1.14.1 complete" in said and "node uncordoned" in said
+    if await follows_installer(talosctl):
+        assert "installation of v1.14.1 complete" in said and "node uncordoned" in said
+    else:
+        assert "post check passed" in said
     assert machine.version == "v1.14.1" and machine.describe()["schematic"] == SCHEMATIC
     assert "Talos-v1.14.1.efi" in await talosctl("get", "bootedentry", "-n", worker, "-o", "yaml")
     await talosctl("rollback", "-n", worker)
@@ -115,9 +125,17 @@ async def test_a_reboot_and_an_upgrade_are_followed_to_their_end(cluster: Lab, t
 async def test_an_upgrade_that_cannot_be_says_why(cluster: Lab, talosctl: Talosctl) -> None:
     address = cluster.named("cp2").hardware.address
     gone = await talosctl("upgrade", "-n", address, "--image", "ghcr.io/siderolabs/installer:v1.14.0", fails=True)
-    assert "NotFound" in gone
+    detailed = await follows_installer(talosctl)
+    assert ("NotFound" if detailed else "error validating installer image") in gone
     far = NEXT.replace("v1.14.1", "v1.10.9")
-    assert "is too far from v1.10.9" in await talosctl("upgrade", "-n", address, "--image", far, fails=True)
+    if detailed:
+        assert "is too far from v1.10.9" in await talosctl("upgrade", "-n", address, "--image", far, fails=True)
+    else:  # the older call returns before the installer runs, and the machine reboots into what it ran
+        joined = len(cluster.events("kubelet-joined", "cp2"))
+        await talosctl("upgrade", "-n", address, "--image", far, "--wait=false")
+        await until(lambda: len(cluster.events("kubelet-joined", "cp2")) > joined, "cp2 is back", within=90)
+        await until(lambda: all_healthy(cluster), "every member is connected")
+        assert "the installer ended with exit code" in cluster.events("fatal", "cp2")[-1]["why"]
     assert cluster.events("boot", "cp2")[-1]["version"] == "v1.13.0"
 
 
