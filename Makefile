@@ -29,11 +29,18 @@ lock: setup ## lock the Python packages again, after a change in pyproject.toml
 
 # One more than two cores: while one whole stack waits for its machines, another works. With more, all wait for a core.
 WORKERS ?= 3
+PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --durations 25 --junit-xml out/$@.xml
 
+# tests/suites.py divides the tests. TESTS selects from both suites; a test builds what it needs itself, except wheels.
 .PHONY: test
-test: setup tools library tested-kubernetes linters wheels ## every test, the whole stacks with the real engine in the lab too
-	@$(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder $(TESTS)
+test: setup $(if $(TESTS),wheels) ## the fast tests, with a few whole stacks in the lab; any others: make test TESTS=tests/stack
+	@$(BIN)/python -m lab.tools pulumi etcd etcdutl
+	@$(PYTEST) $(or $(TESTS),--suite fast)
 	@echo "==> all tests passed; next: make lab"
+
+.PHONY: test-integration
+test-integration: setup tools library tested-kubernetes linters wheels ## the other tests of CI: all platforms, a real Kubernetes, Talos's library
+	@$(PYTEST) --suite integration $(TESTS)
 
 .PHONY: test-exhaustive
 test-exhaustive: setup tools kubernetes wheels ## the tests that CI leaves out because of their length: every platform, kills after every step

@@ -12,6 +12,8 @@ from hypothesis import settings
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
+from tests.suites import suite_of
+
 if TYPE_CHECKING:
     from tests.lab.machine.lab import Lab
 
@@ -52,6 +54,10 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
             terminalreporter.write_line(f"==> {count} {words}")
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--suite", choices=("fast", "integration"), help="run one of the suites in tests/suites.py")
+
+
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "exhaustive: takes very long, runs with `make test-exhaustive` only")
     # Some more memory for less time: Python's collector runs less often, and so does that of each engine that starts.
@@ -70,6 +76,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
     Long things come first, so that no worker is left alone with one at the end.
     """
+    if config.option.suite:
+        items[:] = [item for item in items if suite_of(item.nodeid) == config.option.suite]
     if "exhaustive" not in config.option.markexpr:
         items[:] = [item for item in items if "exhaustive" not in item.keywords]
         items.sort(key=_place)

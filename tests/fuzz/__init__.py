@@ -1,1 +1,1 @@
-"""Random topologies and patches. `make test` runs few, the same every time; `make fuzz` runs many new ones."""
+"""Random topologies and patches. CI runs few, the same every time; `make fuzz` runs many new ones."""

@@ -9,7 +9,7 @@ _SLOW = (HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.filter_to
 
 
 def examples(few: int) -> settings:
-    """The settings of a property: so many examples in `make test`, FUZZ in `make fuzz`."""
+    """The settings of a property: so many examples in CI, FUZZ in `make fuzz`."""
     if _MANY:
         return settings(
             max_examples=_MANY, deadline=None, derandomize=False, suppress_health_check=_SLOW, print_blob=True

@@ -1,0 +1,60 @@
+"""Assign each test to ``make test`` or ``make test-integration``.
+
+``make test`` builds only pulumi, etcd and etcdutl, and should take five minutes on two cores. A test belongs to it
+unless an entry of INTEGRATION is the start of its id; FAST has the exceptions. Keep a file whose tests share a cluster
+in one suite. Both targets write the duration of each test to ``out/``.
+"""
+
+INTEGRATION = (
+    # These need other programs: Kubernetes, helm, Talos's library, linters, a browser, downloaded wheels.
+    "tests/cli/test_manifests.py",
+    "tests/kubeadm/test_real_kubeadm.py",
+    "tests/lab/machine/test_kubectl.py",
+    "tests/lab/machine/test_kubernetes.py",
+    "tests/lab/machine/test_talosctl.py",
+    "tests/machineconfig/test_other_links.py::test_nobody_has_a_word",
+    "tests/machineconfig/test_recipes.py::test_talos_takes",
+    "tests/oracle/",
+    "tests/page/test_page.py::test_a_browser",
+    "tests/page/test_page.py::test_a_phone",
+    "tests/pipelines/test_files.py::test_actionlint",
+    "tests/pipelines/test_gitlab.py",
+    "tests/pipelines/test_renovate.py::test_renovates_validator",
+    "tests/release/test_release.py::test_a_release_has",
+    "tests/release/test_release.py::test_people_install",
+    "tests/release/test_release.py::test_without_a_way_out",
+    # Whole stacks and labs.
+    "tests/chaos/",
+    "tests/lab/world/test_lab.py",
+    "tests/stack/",
+    # These wait for a real etcd to elect leaders and change members.
+    "tests/cli/test_ends.py",
+    "tests/cli/test_etcd.py",
+    "tests/cli/test_status.py",
+    "tests/lab/machine/test_drain.py",
+    "tests/lab/machine/test_etcd.py",
+    "tests/provider/test_departing.py",
+    "tests/provider/test_ending.py",
+    "tests/provider/test_killed.py",
+    "tests/provider/test_kubernetes.py",
+    "tests/provider/test_rotation.py",
+    "tests/provider/test_stops.py",
+    "tests/provider/test_two_members.py",
+    "tests/provider/test_upgrade.py",
+    # Hundreds of generated cases.
+    "tests/cli/test_diff_fuzz.py",
+    "tests/components/test_every_key.py",
+    "tests/fuzz/",
+    "tests/machineconfig/test_fuzz.py",
+    "tests/machineconfig/test_mutations.py",
+    "tests/topology/test_junk.py",
+)
+FAST = (
+    "tests/stack/test_bring_up.py",
+    "tests/stack/test_upgrade.py",
+)
+
+
+def suite_of(test_id):
+    """Return ``fast`` or ``integration``."""
+    return "integration" if test_id.startswith(INTEGRATION) and not test_id.startswith(FAST) else "fast"
