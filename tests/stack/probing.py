@@ -4,8 +4,10 @@ import asyncio
 import json
 import ssl
 import sys
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from pathlib import Path
+from itertools import groupby
+from operator import itemgetter
 from urllib.parse import urlsplit
 
 from talosapi.kubernetes import PORT, KubernetesError, readyz
@@ -13,6 +15,7 @@ from tests.stack.beside import arguments, ready
 
 EVERY, WITHIN, LONGEST = 0.2, 1.0, 10.0  # seconds
 LEADERLESS = "only etcd is not ready"
+Renew = Callable[[], Awaitable[ssl.SSLContext | None]]
 
 
 @dataclass
@@ -25,6 +28,7 @@ class Probes:
     ``late``: how many took more than a second, which only a quiet host can judge. ``leaderless``: how many ended with
     only etcd not ready: it chooses a leader, on a busy host at any time. ``breaks``: first calls that were under way
     together and failed otherwise are one. ``gap`` is the longest time from one yes to the next, in seconds.
+    ``outages`` has the times of the first and the last probe of each series of failed probes.
     """
 
     asked: int = 0
@@ -34,6 +38,7 @@ class Probes:
     repeated: list[str] = field(default_factory=list)
     breaks: int = 0
     gap: float = 0.0
+    outages: list[tuple[float, float]] = field(default_factory=list)
 
 
 async def _why_not(url: str, context: ssl.SSLContext) -> str:
@@ -48,19 +53,23 @@ async def _why_not(url: str, context: ssl.SSLContext) -> str:
     return "" if said.ready else f"{said.status}: {', '.join(said.failing)}"
 
 
-async def _ask_all_the_time(url: str, context: ssl.SSLContext, stop: Path) -> Probes:
+async def probe(url: str, context: ssl.SSLContext, stopped: Callable[[], bool], renew: Renew | None = None) -> Probes:
+    """Probe until ``stopped``. ``renew`` returns a current TLS context, if it can, after a first call has failed."""
     clock = asyncio.get_running_loop().time
     found, last, under_way = Probes(), clock(), set[asyncio.Task[None]]()
-    broke = 0.0
+    broke, samples = 0.0, list[tuple[float, bool]]()
 
     async def ask() -> None:
-        nonlocal last, broke
+        nonlocal last, broke, context
         begun = clock()
         why = await _why_not(url, context)
+        answered = clock()
         if why and why != LEADERLESS:
             found.repeated.append(why)
             found.breaks, broke = found.breaks + (begun > broke), clock()
+            context = (renew and await renew()) or context
             why = await _why_not(url, context)
+        samples.append((answered, why not in ("", LEADERLESS)))
         if why == LEADERLESS:
             found.leaderless += 1
         elif why:
@@ -69,7 +78,7 @@ async def _ask_all_the_time(url: str, context: ssl.SSLContext, stop: Path) -> Pr
             found.late += clock() - begun > WITHIN
             found.gap, last = max(found.gap, clock() - last), clock()
 
-    while not stop.exists():
+    while not stopped():
         found.asked += 1
         task = asyncio.create_task(ask())
         under_way.add(task)
@@ -77,10 +86,12 @@ async def _ask_all_the_time(url: str, context: ssl.SSLContext, stop: Path) -> Pr
         await asyncio.sleep(EVERY)
     await asyncio.gather(*under_way)
     found.gap = max(found.gap, clock() - last)
+    series = [list(group) for failed, group in groupby(sorted(samples), key=itemgetter(1)) if failed]
+    found.outages = [(failures[0][0], failures[-1][0]) for failures in series]
     return found
 
 
 if __name__ == "__main__":
     ready()
-    probes = asyncio.run(_ask_all_the_time(*arguments()))
-    sys.stdout.write(json.dumps(vars(probes)))
+    url, context, stop = arguments()
+    sys.stdout.write(json.dumps(vars(asyncio.run(probe(url, context, stop.exists)))))

@@ -1,0 +1,39 @@
+"""Checks that fail a step."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+
+import kubeapi
+from talosapi import TalosError, kubernetes
+
+
+class StepError(Exception):
+    """The program or the cluster did not do what a step expects."""
+
+
+FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesError)
+_POLL_INTERVAL = 0.5
+
+
+def expect(condition: object, message: str) -> None:
+    if not condition:
+        raise StepError(message)
+
+
+def expect_equal(actual: object, expected: object, what: str) -> None:
+    expect(actual == expected, f"{what}: expected {expected}, got {actual}")
+
+
+async def eventually(check: Callable[[], Awaitable[object]], timeout: float) -> None:
+    """Repeat a check until it passes. Raises its last failure after ``timeout`` seconds."""
+    deadline = time.monotonic() + timeout
+    while True:
+        try:
+            await check()
+        except FAILURES:
+            if time.monotonic() > deadline:
+                raise
+            await asyncio.sleep(_POLL_INTERVAL)
+        else:
+            return

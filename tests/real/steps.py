@@ -1,0 +1,305 @@
+"""The steps of the life cycle, in their order. Each can run again after a failure, and returns a line to print."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+import yaml
+
+import kubeapi
+from cli.running import talosconfig
+from talosapi import Client, Code, TalosError
+from talosapi.errors import may_be_heard
+from tests.real.availability import describe_outages, probing
+from tests.real.expectations import StepError, eventually, expect, expect_equal
+from tests.real.recording import record_healthy, record_new_machine, record_quorum_lost
+from tests.real.run import Run
+from tests.real.settings import CONTROL_PLANES, NODES, RETIRED, SURVIVOR, WIPED, Settings
+
+_LABEL = "example.net/life-cycle"
+_BEFORE_SNAPSHOT, _AFTER_SNAPSHOT = "life-cycle-before-snapshot", "life-cycle-after-snapshot"
+_LABEL_PATCH = """\
+{%% if facts.in_documents %%}
+apiVersion: v1alpha1
+kind: KubeNodeConfig
+labels: { %(name)s: "%(value)s" }
+{%% else %%}
+machine:
+  nodeLabels: { %(name)s: "%(value)s" }
+{%% endif %%}
+"""
+_FLAG_PATCH = """\
+{%% if facts.in_documents %%}
+apiVersion: v1alpha1
+kind: KubeAPIServerConfig
+extraArgs: { %(name)s: "%(value)s" }
+{%% else %%}
+cluster:
+  apiServer:
+    extraArgs: { %(name)s: "%(value)s" }
+{%% endif %%}
+"""
+
+
+async def first_up(run: Run) -> str:
+    await run.project.up()
+    await run.project.save_credentials()
+    await run.cluster.wait_until_healthy()
+    await _expect_talos(run, run.settings.cluster["versions"]["talos"])
+    return "3 etcd voters, 3 API servers and 4 Nodes are ready"
+
+
+async def second_up(run: Run) -> str:
+    configurations = await run.cluster.query(Client.machine_configuration)
+    await run.project.up("--refresh", "--expect-no-changes")
+    expect_equal(await _reconfigured(run, configurations), [], "nodes with a new configuration")
+    return (await run.project.talos_stacks("diff")).stdout.strip()
+
+
+async def patch(run: Run) -> str:
+    value, boot_ids = _unique_number(), await run.cluster.query(Client.boot_id)
+    run.project.patch_file("all/97-label.yaml.j2").write_text(_LABEL_PATCH % {"name": _LABEL, "value": value})
+    await run.project.up()
+
+    async def check() -> None:
+        async with run.cluster.kubernetes() as client:
+            labeled = (await client.get("/api/v1/nodes", labelSelector=f"{_LABEL}={value}"))["items"]
+        expect_equal({node["metadata"]["name"] for node in labeled}, set(NODES), "Nodes with the new label")
+
+    await eventually(check, run.cluster.timeout)
+    expect_equal(await run.cluster.query(Client.boot_id), boot_ids, "boot IDs")
+    return "every Node has the new label, without a reboot"
+
+
+async def good_flag(run: Run) -> str:
+    """Set a flag that shows in every response, so that only a restarted API server passes the check."""
+    flag = {"name": "strict-transport-security-directives", "value": f"max-age={_unique_number()}"}
+    run.project.patch_file("controlplane/98-good-flag.yaml.j2").write_text(_FLAG_PATCH % flag)
+    outages = await run.with_probes(run.project.up())
+    for node in CONTROL_PLANES:
+        header = await run.cluster.response_header(node, "strict-transport-security")
+        expect_equal(header, flag["value"], f"Strict-Transport-Security header of {node} when `up` returned")
+    await run.cluster.wait_until_healthy()
+    return outages
+
+
+async def bad_flag(run: Run) -> str:
+    file = run.project.patch_file("controlplane/99-bad-flag.yaml.j2")
+    if file.exists():  # An earlier attempt failed before it reverted the patch.
+        file.unlink()
+        await run.project.up()
+    configurations = await run.cluster.query(Client.machine_configuration)
+    file.write_text(_FLAG_PATCH % {"name": "event-ttl", "value": "2days"})
+    async with probing(run.cluster) as results:
+        failed = await run.project.up(check=False)
+        expect(failed.code, "`up` succeeded with an invalid API server flag")
+        changed = await _reconfigured(run, configurations)
+        expect(len(changed) == 1, f"expected one control plane with the invalid flag, got {changed}")
+        for text in (changed[0], "kube-apiserver", "--event-ttl"):
+            expect(text in failed.output, f'the output of the failed `up` does not contain "{text}"')
+        file.unlink()
+        await run.project.up()
+    expect(results[changed[0]].outages, f"the probes did not see the API server on {changed[0]} fail")
+    for node in set(CONTROL_PLANES) - set(changed):
+        expect_equal(results[node].failed[:3], [], f"failed probes of {node}")
+    expect_equal(await _reconfigured(run, configurations), [], "nodes with another configuration after the revert")
+    await run.cluster.wait_until_healthy()
+    return f"stopped at {changed[0]}, repaired by the revert; {describe_outages(results)}"
+
+
+async def upgrade_kubernetes(run: Run) -> str:
+    version = run.settings.kubernetes_upgrade
+    with run.project.edit() as cluster:
+        cluster["versions"]["kubernetes"] = version
+    outages = await run.with_probes(run.project.up())
+    for node in CONTROL_PLANES:
+        async with run.cluster.kubernetes(node) as client:
+            expect_equal((await client.get("/version"))["gitVersion"], version, f"API server version on {node}")
+    await run.cluster.wait_until_healthy()
+    kubelets = {name: node.kubelet for name, node in (await run.cluster.nodes()).items()}
+    expect_equal(kubelets, dict.fromkeys(NODES, version), "kubelet versions")
+    return f"{version}; {outages}"
+
+
+async def status(run: Run) -> str:
+    async def check() -> None:
+        report = (await run.project.talos_stacks("status", "--output", "json")).json()
+        roles = sorted(str(node["etcd"]) for node in report["nodes"])
+        expect_equal(roles, ["leader", "none", "voter", "voter"], "etcd roles in `status`")
+        members = (await run.project.talos_stacks("etcd", "status", "--output", "json")).json()["members"]
+        expect_equal(sorted(member["member"] for member in members), list(CONTROL_PLANES), "rows of `etcd status`")
+
+    await eventually(check, run.cluster.timeout)
+    return "`status` and `etcd status` report a healthy cluster"
+
+
+async def snapshot(run: Run) -> str:
+    project, backup_role = run.project, str(run.project.folder / "talosconfig-backup")
+    recipient = (await project.talos_stacks("etcd", "key")).stdout.strip()
+    with project.edit() as cluster:
+        cluster["backup"] = {"recipients": [recipient], "to": "backups"}
+    await project.talos_stacks("access", "--role", "os:etcd:backup", "--out", backup_role, "--force")
+    await run.cluster.create_secret(_BEFORE_SNAPSHOT)
+    await run.cluster.delete_secret(_AFTER_SNAPSHOT)
+    run.snapshot.unlink(missing_ok=True)
+    await project.talos_stacks("etcd", "snapshot", "--talosconfig", backup_role, "--out", str(run.snapshot))
+    await run.cluster.create_secret(_AFTER_SNAPSHOT)
+    return f"{run.snapshot.stat().st_size} bytes, taken as os:etcd:backup"
+
+
+async def lose_quorum(run: Run) -> str:
+    """Wipe etcd's data on two control planes at once. They reboot and cannot rejoin a cluster without a leader."""
+
+    async def wipe(client: Client) -> None:
+        with may_be_heard():
+            await client.reset(graceful=False, reboot=True, labels=("EPHEMERAL",))
+
+    async def check_leaderless() -> None:
+        expect_equal((await run.cluster.query(Client.etcd_status, [SURVIVOR]))[SURVIVOR].leader, 0, "etcd leader")
+        for node, services in (await run.cluster.query(Client.services, WIPED)).items():
+            expect_equal("etcd" in services and services["etcd"].state, "Preparing", f"state of etcd on {node}")
+
+    await run.cluster.query(wipe, WIPED)
+    await eventually(check_leaderless, run.cluster.timeout)
+    commands = (("status",), ("etcd", "status"))
+    results = await asyncio.gather(*(run.project.talos_stacks(*command, check=False) for command in commands))
+    for command, result in zip(map(" ".join, commands), results, strict=True):
+        expect_equal(result.code, 2, f"exit code of `{command}`")
+        expect("quorum" in result.stdout, f"`{command}` does not report the lost quorum:\n{result.output}")
+        has_row = any(line.startswith(f"{SURVIVOR}  ") for line in result.stdout.splitlines())
+        expect(has_row, f"`{command}` has no row for {SURVIVOR}:\n{result.output}")
+    return "`status` and `etcd status` report the lost quorum"
+
+
+async def restore(run: Run) -> str:
+    await run.project.talos_stacks("etcd", "restore", str(run.snapshot), "--yes")
+    await run.cluster.wait_until_healthy()
+    expect(await run.cluster.has_secret(_BEFORE_SNAPSHOT), "the Secret from before the snapshot is missing")
+    expect(not await run.cluster.has_secret(_AFTER_SNAPSHOT), "the Secret from after the snapshot still exists")
+    return "the Secret from before the snapshot exists, the one from after it does not"
+
+
+async def rotate_talos_ca(run: Run) -> str:
+    old_credentials = talosconfig(run.project.talosconfig)
+    outages = await run.with_probes(run.project.talos_stacks("rotate-ca", "talos", "--yes"))
+    await run.project.save_credentials()
+    await run.cluster.wait_until_healthy()
+    # Trust the new CA, so that the rejection comes from the node.
+    old_client = replace(old_credentials, ca=talosconfig(run.project.talosconfig).ca)
+    for node, address in run.cluster.addresses.items():
+        try:
+            async with Client(address, old_client, name=node) as client:
+                await client.version()
+        except TalosError as error:
+            expect(error.code in (Code.UNAUTHENTICATED, Code.UNAVAILABLE), f"unexpected error: {error}")
+        else:
+            raise StepError(f"{node} still accepts a client certificate of the old CA")
+    await run.cluster.query(Client.version)
+    return outages
+
+
+async def rotate_kubernetes_ca(run: Run) -> str:
+    old_identity = run.cluster.kubernetes_identity()
+    outages = await run.with_probes(run.project.talos_stacks("rotate-ca", "kubernetes", "--yes"), follow_ca=True)
+    await run.project.save_credentials()
+    old_client = replace(old_identity, ca=run.cluster.kubernetes_identity().ca).context()
+    for node in CONTROL_PLANES:
+        async with run.cluster.kubernetes(node) as client:
+            await client.get("/api/v1/nodes")
+        try:
+            async with kubeapi.Client(run.cluster.api_urls[node], old_client) as client:
+                await client.get("/api/v1/nodes")
+        except kubeapi.KubernetesError as error:
+            expect(error.status in (None, 401), f"unexpected error: {error}")
+        else:
+            raise StepError(f"the API server on {node} still accepts a client certificate of the old CA")
+    await run.cluster.wait_until_healthy()
+    return outages
+
+
+async def rotate_token(run: Run) -> str:
+    old_ids = await _token_ids(run)
+    await run.project.talos_stacks("rotate-token", "--yes")
+    new_ids = await _token_ids(run)
+    expect(len(new_ids) == 1 and new_ids != old_ids, "the nodes do not share one new bootstrap token")
+    await run.cluster.wait_until_healthy()
+    for token_id in old_ids | new_ids:
+        exists = await run.cluster.has_secret(f"bootstrap-token-{token_id}")
+        expect_equal(exists, token_id in new_ids, f"whether bootstrap token {token_id} has a Secret")
+    return "every node has the new token, and the old token's Secret is gone"
+
+
+async def retire(run: Run) -> str:
+    with run.project.edit() as cluster:
+        cluster["nodes"][NODES.index(RETIRED)]["retire"] = True
+    outages = await run.with_probes(run.project.up())
+    await run.cluster.wait_for_maintenance([RETIRED])
+    await run.cluster.wait_until_healthy([node for node in NODES if node != RETIRED])
+    return f"{RETIRED} is in maintenance mode; {outages}"
+
+
+async def rejoin(run: Run) -> str:
+    with run.project.edit() as cluster:
+        cluster["nodes"][NODES.index(RETIRED)].pop("retire", None)
+    outages = await run.with_probes(run.project.up())
+    await run.cluster.wait_until_healthy()
+    return f"{RETIRED} votes again; {outages}"
+
+
+async def upgrade_talos(run: Run) -> str:
+    version = run.settings.talos_upgrade
+    with run.project.edit() as cluster:
+        cluster["versions"]["talos"] = version
+    outages = await run.with_probes(run.project.up())
+    await _expect_talos(run, version)
+    await run.cluster.wait_until_healthy()
+    return f"{version}; {outages}"
+
+
+async def destroy(run: Run) -> str:
+    await run.project.talos_stacks("destroy", "--yes")
+    await run.cluster.wait_for_maintenance(NODES)
+    return "all machines are in maintenance mode"
+
+
+async def _expect_talos(run: Run, version: str) -> None:
+    tags = {node: running.tag for node, running in (await run.cluster.query(Client.version)).items()}
+    expect_equal(tags, dict.fromkeys(NODES, version), "Talos versions")
+
+
+async def _reconfigured(run: Run, before: dict[str, str]) -> list[str]:
+    """Return the nodes whose configuration differs from ``before``. Configurations hold secrets: never print one."""
+    current = await run.cluster.query(Client.machine_configuration)
+    return [node for node in NODES if current[node] != before[node]]
+
+
+async def _token_ids(run: Run) -> set[str]:
+    """Return the public parts of the bootstrap tokens in the nodes' configurations."""
+    configurations = (await run.cluster.query(Client.machine_configuration)).values()
+    documents = [document for text in configurations for document in yaml.safe_load_all(text)]
+    return {document["cluster"]["token"].partition(".")[0] for document in documents if "machine" in document}
+
+
+def _unique_number() -> int:
+    """Return a value that no earlier attempt of a step has used."""
+    return int(time.time())
+
+
+def skip_reason(step: str, settings: Settings) -> str:
+    """Return why a step does not run with these settings, or an empty string."""
+    if STEPS[step] is upgrade_talos and not settings.talos_upgrade:
+        return "REAL_TALOS_UPGRADE is not set"
+    if step.startswith("record-") and not settings.recordings:
+        return "REAL_RECORD is not set"
+    return ""
+
+
+STEPS: dict[str, Callable[[Run], Awaitable[str]]] = {
+    step.__name__.replace("_", "-"): step
+    for step in (
+        *(first_up, second_up, record_healthy, patch, good_flag, bad_flag, upgrade_kubernetes, status),
+        *(snapshot, lose_quorum, record_quorum_lost, restore, rotate_talos_ca, rotate_kubernetes_ca, rotate_token),
+        *(retire, rejoin, upgrade_talos, destroy, record_new_machine),
+    )
+}

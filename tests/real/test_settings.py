@@ -1,0 +1,136 @@
+"""The suite's settings and guards. No test here opens a connection."""
+
+import pytest
+import yaml
+
+from tests.real.availability import expect_one_down_at_most
+from tests.real.expectations import StepError
+from tests.real.project import Project
+from tests.real.settings import CONTROL_PLANES, OPTIONAL, REQUIRED, SettingsError, read_settings
+from tests.real.steps import STEPS
+from tests.stack.probing import Probes
+from tests.stack.rehearsal import CHECKOUT
+
+VALID = {
+    "REAL_CONTROL_PLANES": "203.0.113.11,203.0.113.12,203.0.113.13",
+    "REAL_WORKER": "203.0.113.21",
+    "REAL_SUBNET": "203.0.113.0/24",
+    "REAL_GATEWAY": "203.0.113.1",
+    "REAL_INTERFACE": "eth0",
+    "REAL_VIP": "203.0.113.10",
+    "REAL_INSTALL_DISK": "/dev/disk/by-path/pci-0000:00:05.0",
+    "REAL_TALOS": "v1.13.9",
+    "REAL_KUBERNETES": "v1.35.0",
+    "REAL_KUBERNETES_UPGRADE": "v1.36.2",
+    "REAL_PLUGIN": "fake",
+}
+
+
+def settings(**changes):
+    return read_settings(VALID | changes, tuple(STEPS))
+
+
+def errors(environment):
+    with pytest.raises(SettingsError) as raised:
+        read_settings(environment, tuple(STEPS))
+    return str(raised.value).splitlines()
+
+
+def test_every_missing_variable_is_reported_once():
+    assert [line.partition(":")[0] for line in errors({})] == [*REQUIRED, "REAL_VIP"]
+
+
+@pytest.mark.parametrize(
+    ("variable", "value", "message"),
+    [
+        ("REAL_CONTROL_PLANES", "203.0.113.11,203.0.113.12", "is not three addresses"),
+        ("REAL_CONTROL_PLANES", "203.0.113.11,203.0.113.12,cp3", "cp3"),
+        ("REAL_WORKER", "203.0.113.11", "203.0.113.11"),
+        ("REAL_WORKER", "198.51.100.21", "198.51.100.21"),
+        ("REAL_VIP", "203.0.113.1", "is also the gateway"),
+        ("REAL_INSTALL_DISK", "/dev/sda", "another disk can have after a reboot"),
+        ("REAL_INSTALL_DISK", "[{serial: a}, {serial: b}]", "a YAML list of four"),
+        ("REAL_INSTALL_DISK", "{serial", "cannot use"),
+        ("REAL_TALOS", "1.13", "1.13"),
+        ("REAL_KUBERNETES_UPGRADE", "v1.35.0", "equals REAL_KUBERNETES"),
+        ("REAL_KUBERNETES_UPGRADE", "v1.34.0", "cannot upgrade"),
+        ("REAL_TALOS_UPGRADE", "latest", "latest"),
+        ("REAL_PATCHES", "no-such-folder", "is not a folder"),
+        ("REAL_CLUSTER", "no-such-file.yaml", "cannot read"),
+        ("REAL_PLUGIN", "stub", "valid values: real, fake"),
+        ("REAL_ERASE", "no", "valid values: yes"),
+        ("REAL_FROM", "up", "valid values: first-up, "),
+        ("REAL_UNTL", "patch", "did you mean REAL_UNTIL?"),
+    ],
+)
+def test_error_names_its_variable(variable, value, message):
+    lines = errors(VALID | {variable: value})
+    assert all(line.startswith(f"{variable}: ") for line in lines) and message in lines[0]
+
+
+def test_errors_of_all_kinds_are_reported_together():
+    wrong = {"REAL_WORKER": "", "REAL_FROM": "restore", "REAL_UNTIL": "patch", "REAL_INSTALL_DISK": "/dev/sda"}
+    variables = {line.partition(":")[0] for line in errors(VALID | wrong | {"REAL_TALOS_UPGRADE": "v1.13.9"})}
+    assert variables == {"REAL_WORKER", "REAL_UNTIL", "REAL_INSTALL_DISK", "REAL_TALOS_UPGRADE"}
+
+
+def test_variables_of_other_programs_are_ignored():
+    assert settings(REAL_USER="root", REAL_HOME="/root") == settings()
+
+
+def test_steps_range_from_first_to_last_inclusive():
+    assert settings(REAL_FROM="patch", REAL_UNTIL="bad-flag").steps == ("patch", "good-flag", "bad-flag")
+
+
+def test_each_machine_can_have_its_own_install_disk():
+    nodes = settings(REAL_INSTALL_DISK="[{serial: a}, {serial: b}, {serial: c}, {serial: d}]").cluster["nodes"]
+    assert [node["installDisk"]["serial"] for node in nodes] == ["a", "b", "c", "d"]
+
+
+def test_extra_keys_merge_and_cannot_add_machines(tmp_path):
+    extra = {"network": {"discovery": False}, "nodes": [{"name": "other", "role": "worker", "address": "203.0.113.99"}]}
+    (tmp_path / "cluster.yaml").write_text(yaml.safe_dump(extra))
+    merged = settings(REAL_CLUSTER=str(tmp_path / "cluster.yaml"))
+    assert merged.cluster["network"] == settings().cluster["network"] | {"discovery": False}
+    assert merged.addresses == settings().addresses
+
+
+def test_folder_with_other_files_is_rejected(tmp_path):
+    (tmp_path / "notes.txt").touch()
+    (error,) = Project(settings(REAL_FOLDER=str(tmp_path))).errors()
+    assert "is not the work folder of an earlier run" in error
+
+
+def test_work_folder_of_other_machines_is_rejected(tmp_path):
+    (tmp_path / "project").mkdir()
+    stack_file = {"config": {"talos-stacks:cluster": settings().cluster}}
+    (tmp_path / "project/Pulumi.real.yaml").write_text(yaml.safe_dump(stack_file))
+    assert list(Project(settings(REAL_FOLDER=str(tmp_path))).errors()) == []
+    (error,) = Project(settings(REAL_FOLDER=str(tmp_path), REAL_WORKER="203.0.113.22")).errors()
+    assert "belongs to a run on 203.0.113.11" in error
+
+
+def test_resuming_needs_an_earlier_run(tmp_path):
+    (error,) = Project(settings(REAL_FOLDER=str(tmp_path), REAL_FROM="patch")).errors()
+    assert "has no run to resume" in error
+
+
+def test_missing_plugin_is_never_replaced_silently(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("PULUMI_HOME", str(tmp_path))
+    (error,) = Project(settings(REAL_FOLDER=str(tmp_path), REAL_PLUGIN="")).errors()
+    assert "not installed" in error and "REAL_PLUGIN=fake" in error
+
+
+def test_overlapping_outages_fail_and_consecutive_ones_pass():
+    first, second, third = CONTROL_PLANES
+    results = {first: Probes(outages=[(0, 10)]), second: Probes(outages=[(11, 20)]), third: Probes(outages=[(21, 30)])}
+    expect_one_down_at_most(results)
+    results[third].outages.append((7, 12))
+    with pytest.raises(StepError, match=f"{first} and {third} were down together for 3.0 s"):
+        expect_one_down_at_most(results)
+
+
+def test_manual_lists_every_variable_and_step():
+    manual = (CHECKOUT / "docs/real-machines.md").read_text()
+    assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS) if f"`{name}`" not in manual] == []
