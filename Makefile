@@ -46,6 +46,10 @@ test-integration: setup tools library tested-kubernetes linters wheels ## the ot
 test-exhaustive: setup tools kubernetes wheels ## the tests that CI leaves out because of their length: every platform, kills after every step
 	@$(BIN)/python -m pytest -m exhaustive $(TESTS)
 
+.PHONY: test-real
+test-real: setup ## the life cycle on four real machines, which it erases after asking: see docs/real-machines.md
+	@$(BIN)/python -m tests.real
+
 .PHONY: chaos
 chaos: setup tools ## random edits, faults and kills of a cluster in the lab: make chaos N=1000 [SEED=7] [ENGINE=yes]
 	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)

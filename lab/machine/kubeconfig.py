@@ -32,11 +32,12 @@ async def kubeconfig(call: Call) -> AsyncIterator[Data]:
 
 
 def admin_kubeconfig(settings: Settings) -> str:
-    """The kubeconfig of an administrator of the cluster."""
-    authority = settings.kubernetes_ca
-    return kubeconfig_of(
-        settings.cluster_name, settings.endpoint_url, authority.crt.decode(), _administrator(authority)
-    )
+    """The kubeconfig of an administrator of the cluster. It trusts every accepted CA.
+
+    Source: ``GenerateAdmin`` in Talos's pkg/kubeconfig/generate.go.
+    """
+    trusted = settings.accepted_kubernetes_cas.decode()
+    return kubeconfig_of(settings.cluster_name, settings.endpoint_url, trusted, _administrator(settings.kubernetes_ca))
 
 
 @cache
