@@ -17,7 +17,10 @@ from topology import KubeadmNode, Node, Topology
 _ABOUT = """Resets the machine of a node as if the node retired: its pods move away within their budgets, a
 control plane leaves etcd if the others keep their majority, the partitions are wiped, its Node is deleted. It then
 waits in maintenance mode; `pulumi up --refresh` gives it its configuration again. After a kill, the same command goes
-on."""
+on.
+
+The EPHEMERAL partition is /var: wiping it erases the node's local volumes (hostPath, local-path, Longhorn's default
+directory)."""
 _EPILOG = """examples:
   talos-stacks reset talos-worker-01 --stack homelab
   talos-stacks reset talos-worker-01 --stack homelab --system-labels-to-wipe STATE --yes"""
@@ -46,6 +49,8 @@ def run(options: argparse.Namespace) -> int:
     if labels and "STATE" not in labels:
         raise CliError("without STATE the machine keeps its configuration and joins again; add STATE")
     wiped = are_wiped(labels or ("its whole system disk",))
+    if not labels or "EPHEMERAL" in labels:
+        wiped += "\nthat erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
     confirm(options, f"{node.name} ({node.address}) leaves {found.topology.name}, and {wiped}", node.name)
     membership = membership_of(found.topology, node, labels)
     answered(lambda: end(membership, found.credentials, tell))

@@ -6,12 +6,14 @@ from dataclasses import replace
 from provider.machine import Task
 from talosapi import Code, NotReady, TalosError, etcd, quorum
 from talosapi.conditions import Unmet
+from talosapi.errors import CUT_OFF
 from talosapi.fleet import Fleet
 from talosapi.members import Etcd, Seat, View
 from talosapi.waiting import Patience, label, until_met
 
-_UNHEALTHY = ("unhealthy cluster", "not enough started members")
-"""etcd lets nobody go for a while after a member has come or gone."""
+_TRANSIENT = ("unhealthy cluster", "not enough started members", "no leader", "server stopped")
+"""etcd removes no member shortly after a membership change or during an election, and the removed member may stop
+before it answers."""
 _WAITING = "a majority of etcd that lets it leave"
 
 
@@ -77,7 +79,9 @@ class EtcdSeat:
             try:
                 await (await self._fleet.client(asked)).remove_member(own.member.id)
             except TalosError as error:
-                if error.code is not Code.NOT_FOUND and not any(word in error.message for word in _UNHEALTHY):
+                if error.code not in {Code.NOT_FOUND, *CUT_OFF} and not any(
+                    word in error.message for word in _TRANSIENT
+                ):
                     raise
                 return Unmet(error.message, error.cure, "etcd to let it go")
             return None

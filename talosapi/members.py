@@ -150,7 +150,8 @@ class Etcd:
 
 def joining_anew(view: View) -> str:
     """Return the command after which a machine without a vote joins etcd again, with no data."""
-    return f"`talosctl -n {view.address} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL`"
+    command = f"talosctl -n {view.address} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL"
+    return f"`{command}`, which erases all of /var, including local volumes"
 
 
 def stranger(seat: Seat, etcd: Etcd) -> Reason:

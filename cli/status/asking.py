@@ -8,7 +8,7 @@ from cli.status import gateway
 from cli.status.gateway import Opened
 from kubeapi import Client, KubernetesError, nodes
 from kubeapi.nodes import Node as KubernetesNode
-from talosapi import Credentials, CredentialsError, TalosError, report, upkeep, ways
+from talosapi import Code, Credentials, CredentialsError, TalosError, report, upkeep, ways
 from talosapi.fleet import Fleet
 from talosapi.report import Report
 from talosapi.upkeep import Upkeep
@@ -23,6 +23,7 @@ _AT_ONCE = 100
 class Seen:
     """What was seen in one look. ``kubernetes`` is by machine; None where the endpoint does not answer: ``why``.
 
+    ``unchecked`` is set where the endpoint was not queried, because no control plane returned a kubeconfig.
     ``foreign`` are the names of Nodes whose machines do not run Talos.
     """
 
@@ -32,6 +33,15 @@ class Seen:
     why: str = ""
     foreign: frozenset[str] = frozenset()
     opened: Opened = field(default_factory=Opened)
+    unchecked: "NoKubeconfig | None" = None
+
+
+@dataclass(frozen=True)
+class NoKubeconfig:
+    """The reason that no control plane returned a kubeconfig. ``denied``: the role may not ask for one."""
+
+    reason: str
+    denied: bool = False
 
 
 async def look(topology: Topology, credentials: Credentials, secrets: Mapping[str, str]) -> Seen:
@@ -51,19 +61,23 @@ async def look(topology: Topology, credentials: Credentials, secrets: Mapping[st
         )
     names = (node.name for node in topology.nodes)
     seen = dict(zip(names, machines, strict=True))
+    if isinstance(kubernetes, NoKubeconfig):
+        return Seen(seen, etcd, None, kubernetes.reason, opened=opened, unchecked=kubernetes)
     if isinstance(kubernetes, str):
         return Seen(seen, etcd, None, kubernetes, opened=opened)
     foreign = frozenset(node.name for node in kubernetes if "Talos" not in node.system)
     return Seen(seen, etcd, _by_machine(topology.nodes, kubernetes), foreign=foreign, opened=opened)
 
 
-async def _kubernetes(fleet: Fleet, topology: Topology) -> list[KubernetesNode] | str:
+async def _kubernetes(fleet: Fleet, topology: Topology) -> list[KubernetesNode] | str | NoKubeconfig:
     """The Nodes, asked at the endpoint; or why not."""
     said = ""
     for plane in topology.controlplanes:  # any of them gives an identity
         try:
             context = await fleet.kubernetes_context(plane)
         except (TalosError, CredentialsError) as error:
+            if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
+                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True)
             said = str(error)
             continue
         try:
@@ -73,7 +87,7 @@ async def _kubernetes(fleet: Fleet, topology: Topology) -> list[KubernetesNode] 
                 return list(await nodes.nodes(client))
         except KubernetesError as error:
             return str(error)
-    return said
+    return NoKubeconfig(said)
 
 
 def _by_machine(machines: Sequence[Node], found: Sequence[KubernetesNode]) -> dict[str, KubernetesNode]:

@@ -20,13 +20,17 @@ _SOON = timedelta(days=30)
 
 @dataclass(frozen=True)
 class Status:
-    """One look at a stack. ``findings`` are lines about what is wrong or unknown; ``todo`` is what `up` would do."""
+    """One look at a stack. ``findings`` are lines about what is wrong or unknown; ``todo`` is what `up` would do.
+
+    ``notes`` name what the role of the credentials cannot check; they are no fault of the cluster.
+    """
 
     stack: str
     cluster: Mapping[str, Any]
     nodes: tuple[Mapping[str, Any], ...]
     findings: tuple[str, ...]
     todo: tuple[str, ...]
+    notes: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, stack: str, wanted: Wanted, seen: Seen) -> "Status":
@@ -42,7 +46,7 @@ class Status:
             "voters": len(seen.etcd.etcd.voters),
             "quorum": seen.etcd.etcd.has_quorum,
             "endpoint": topology.endpoint.url,
-            "endpointAnswers": seen.kubernetes is not None,
+            "endpointAnswers": None if seen.unchecked else seen.kubernetes is not None,
             "certificates": {name: _day(end) for name, end in ends.items()},
         }
         findings = (
@@ -53,7 +57,8 @@ class Status:
             *_of_cluster(topology, seen),
             *_of_ends(ends),
         )
-        return cls(stack, cluster, nodes, findings, tuple(_todo(wanted, seen)))
+        notes = (_unchecked(topology, seen),) if seen.unchecked and seen.unchecked.denied else ()
+        return cls(stack, cluster, nodes, findings, tuple(_todo(wanted, seen)), notes)
 
 
 def _running(versions: Iterable[str | None]) -> str:
@@ -174,6 +179,18 @@ def _of_cluster(topology: Topology, seen: Seen) -> Iterator[str]:
             yield f"etcd: {view.name} does not vote: {view.said or 'it is no member'}"
     for alarm in seen.etcd.alarms or ():
         yield f"etcd: the alarm {alarm.kind} is raised; `talos-stacks etcd status` says more"
+    yield from _of_kubernetes(topology, seen)
+
+
+def _unchecked(topology: Topology, seen: Seen) -> str:
+    return f"{topology.endpoint.url} was not checked, so Nodes are unknown: {seen.why}"
+
+
+def _of_kubernetes(topology: Topology, seen: Seen) -> Iterator[str]:
+    if seen.unchecked:
+        if not seen.unchecked.denied:
+            yield _unchecked(topology, seen)
+        return
     if seen.kubernetes is None:
         yield f"{topology.endpoint.url} does not answer, so Nodes are unknown: {seen.why}"
         return

@@ -26,7 +26,7 @@ def page_of(status: Status, topology: Topology) -> str:
             verdict=_verdict(status),
             cluster=picture(topology).value(),
             states={row["name"]: row["stage"] or "unknown" for row in status.nodes},
-            findings=(*status.findings, *(f"`up` would still: {line}" for line in status.todo)),
+            findings=(*status.findings, *status.notes, *(f"`up` would still: {line}" for line in status.todo)),
             rows=[
                 {"machine": row["name"], **{title: told(row[name]) for name, title in _COLUMNS.items()}}
                 for row in status.nodes

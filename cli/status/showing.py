@@ -26,6 +26,7 @@ _COLUMNS = (
     *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),
     *("configuration", "certificateUntil"),
 )
+_ENDPOINT = {True: "answers", False: "does not answer", None: "was not checked"}
 
 
 def show(options: argparse.Namespace, stack: StackFile, recorded: Future[backend.Resources] | None) -> int:
@@ -69,10 +70,11 @@ def _lines(status: Status) -> Iterator[str]:
     yield ""
     yield (
         f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
-        f" {cluster['endpoint']} {'answers' if cluster['endpointAnswers'] else 'does not answer'}"
+        f" {cluster['endpoint']} {_ENDPOINT[cluster['endpointAnswers']]}"
     )
     if ends := cluster["certificates"]:
         yield f"ends: {', '.join(f'{name} {end}' for name, end in ends.items())}"
+    yield from status.notes
     for finding in status.findings:
         yield paint(finding, "yellow")
     if status.todo:

@@ -21,7 +21,7 @@ def commands(cluster: Lab, tmp_path_factory: pytest.TempPathFactory, monkeypatch
 
 async def test_nothing_is_done_before_it_is_confirmed(commands: Commands) -> None:
     for *arguments, wiped in (
-        ("reset", "w1", "STATE and EPHEMERAL are wiped"),
+        ("reset", "w1", "STATE and EPHEMERAL are wiped\nthat erases all of /var, including local volumes"),
         ("wipe", "w1", "/dev/sdb", "/dev/sdb is wiped"),
     ):
         code, _, said = await commands.run(*arguments)

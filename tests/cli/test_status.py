@@ -179,6 +179,9 @@ async def test_a_reader_sees_all_but_configurations(commands: Commands, monkeypa
     found = await commands.json("status", "--talosconfig", str(reader), code=2)
     assert {row["configuration"] for row in found["nodes"]} == {None}
     assert {row["stage"] for row in found["nodes"]} == {"running"}
+    assert found["findings"] == [] and found["cluster"]["endpointAnswers"] is None
+    _, out, _ = await commands.run("status", "--talosconfig", str(reader))
+    assert "was not checked, so Nodes are unknown: only the role os:admin" in out and "does not answer" not in out
 
 
 @pytest.mark.parametrize(
