@@ -24,7 +24,7 @@ from components.record import Record
 from components.turns import LOOK, Turns
 from machineconfig import NodeFacts
 from machineconfig.impact import Impact, effects_of
-from talosapi import ApplyMode, Code, Credentials, TalosError, etcd
+from talosapi import ApplyMode, Code, Credentials, TalosError, etcd, vip
 from talosapi.cluster import wait_cluster
 from talosapi.conditions import ANSWERS, Unmet
 from talosapi.errors import SILENT
@@ -109,7 +109,7 @@ class Rollout:
             before_create=[pulumi.ResourceHook("a node may join", self._joining)],
             before_update=[told, pulumi.ResourceHook("a node may change", self._changing_configuration)],
             after_create=[pulumi.ResourceHook("a node has joined", self._joined)],
-            after_update=[pulumi.ResourceHook("a node is back", self._changed)],
+            after_update=[pulumi.ResourceHook("a node is back", self._reconfigured)],
             on_error=[pulumi.ErrorHook("a node failed", self._failed)],
         )
 
@@ -222,6 +222,18 @@ class Rollout:
         if self._topology.move and NodeFacts(self._topology, node).vip:
             await self._before_taking_over.taking_the_vip(node)
         await self._configuration(args, node)
+        if node.is_controlplane and self._topology.rollout.apply_mode != "staged":
+            await self._hand_off_vip(node, await configuration_in(args.new_inputs))
+
+    async def _hand_off_vip(self, node: Node, configuration: str) -> None:
+        """Move the VIP to another control plane if this configuration can restart the node's API server."""
+        applied = self._applied.get(node.name)
+        if applied is None or sum(plane.name in self._applied for plane in self._topology.controlplanes) < 2:
+            return
+        effects = effects_of(applied.text, configuration, self._topology.talos_of(node).minor)
+        if any(effect.impact is Impact.SERVICE for effect in effects):
+            async with self._patience.fleet(await self._credentials()) as fleet:
+                await vip.hand_off(fleet, node, self._patience)
 
     async def _changing_configuration(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -260,10 +272,14 @@ class Rollout:
         if task := self._with_the_provider.pop(name, None):
             task.cancel()
 
-    async def _changed(self, args: pulumi.ResourceHookArgs) -> None:
+    async def _reconfigured(self, args: pulumi.ResourceHookArgs) -> None:
+        await self._changed(args, reconfigured=True)
+
+    async def _changed(self, args: pulumi.ResourceHookArgs, *, reconfigured: bool = False) -> None:
         await self._provider_is_done(args.name)
+        node = self._topology.node(args.name)
         try:
-            await self._turns.finish(self._topology.node(args.name), ready=args.name in self._were_ready)
+            await self._turns.finish(node, ready=args.name in self._were_ready, reconfigured=reconfigured)
         finally:
             await self._uncordoned(args.name)
 

@@ -10,6 +10,7 @@ from talosapi import Credentials, NotReady, etcd
 from talosapi.cluster import wait_member, wait_others
 from talosapi.conditions import READY, WORKER, control_plane, unless_in_maintenance
 from talosapi.fleet import Fleet
+from talosapi.propagation import SETTLE
 from talosapi.quorum import Step
 from talosapi.waiting import Pace, Patience, not_ready, wait
 from topology import KubeadmNode, MachineType, Node, Topology
@@ -98,14 +99,17 @@ class Turns:
             self.end(node, failed=True)
             raise
 
-    async def finish(self, node: Node, *, ready: bool = False) -> None:
+    async def finish(self, node: Node, *, ready: bool = False, reconfigured: bool = False) -> None:
         """Give the turn back, if the machine has one, once it is healthy again. Raises NotReady.
 
         ``ready``: Talos has to say so too, which it does only of a Node that is ready.
+        ``reconfigured``: a configuration was just applied, and Talos may not have acted on it yet.
         """
         if node.name not in self._changing:
             return
         try:
+            if reconfigured:
+                await asyncio.sleep(SETTLE)
             await self._is_back(node)
             if ready:
                 await wait([(node, [READY])], await self._credentials(), patience=self._patience)

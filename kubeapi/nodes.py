@@ -2,11 +2,13 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from kubeapi.client import Client, unless_not_found
 
 _NODES = "/api/v1/nodes"
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 
 @dataclass(frozen=True)
@@ -70,6 +72,14 @@ async def node_at(client: Client, address: str, name: str) -> Node | None:
     if named and address in named.addresses:
         return named
     return next((node for node in await nodes(client) if address in node.addresses), named)
+
+
+async def last_heartbeat(client: Client, name: str) -> float:
+    """Return when a Node's kubelet last renewed its Lease, as Unix time on the kubelet's clock; 0 if it never has."""
+    renewed = None
+    with unless_not_found():
+        renewed = (await client.get(f"{_LEASES}/{name}"))["spec"].get("renewTime")
+    return datetime.fromisoformat(renewed).timestamp() if renewed else 0.0
 
 
 async def annotate(client: Client, name: str, annotations: Mapping[str, str | None]) -> None:

@@ -26,7 +26,7 @@ _MARKS = {
 }
 _TAIL = 15.0
 """Seconds for which the last state is drawn."""
-_DOWN = frozenset({"reboot", "power-off", "deleted", "etcd-down", "wiped"})
+_DOWN = frozenset({"reboot", "power-off", "deleted", "etcd-down", "wiped", "apiserver-restart"})
 """Events after which the API server of a machine does not answer."""
 
 

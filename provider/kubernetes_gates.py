@@ -4,18 +4,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kubeapi import nodes
-from kubeapi.static_pods import StaticPod, static_pods
 from provider.kubernetes import Member
 from provider.node import ready_api
-from talosapi import Credentials
-from talosapi.components import KUBELET, PROXY, STATIC_PODS, Component, tag
+from talosapi import Credentials, vip
+from talosapi.components import API_SERVER, KUBELET, PROXY, Component, tag
 from talosapi.conditions import KUBELET as KUBELET_HEALTHY
-from talosapi.conditions import KUBERNETES, Unmet
+from talosapi.conditions import SERVES, Unmet, first_unmet
 from talosapi.fleet import Fleet
 from talosapi.waiting import Patience, wait
 from versioning import read_version
 
-_APPS = tuple(component.name for component in STATIC_PODS)
 _VARIANTS = ("-fat", "-slim")
 """Kubelet images that are built in another way, and run the same version."""
 
@@ -36,7 +34,12 @@ class Gates:
         """Wait until the API of every other control plane is ready, as this machine's own may go. Raises NotReady."""
         if member.is_control_plane:
             others = [machine for machine in self._machines if machine != member.machine]
-            await wait([(machine, [KUBERNETES]) for machine in others], self._credentials, patience=self._patience)
+            await wait([(machine, SERVES) for machine in others], self._credentials, patience=self._patience)
+
+    async def hand_off_vip(self, member: Member, component: Component) -> None:
+        """Move the VIP to another control plane if this step restarts the API server."""
+        if component is API_SERVER and len(self._machines) > 1:
+            await vip.hand_off(self._fleet, member.machine, self._patience)
 
     async def unmet(self, member: Member, component: Component, image: str) -> Unmet | None:
         """Say what is missing until a machine runs a component with an image: all of it looked at anew."""
@@ -49,22 +52,9 @@ class Gates:
             return Unmet(f"it is still to run {tag(running.image)}", cure, waiting_for)
         if component is KUBELET and (unmet := await self._kubelet(member, image)):
             return replace(unmet, waiting_for=waiting_for)
-        if member.is_control_plane and (unmet := await self._static_pods(member)):
+        if member.is_control_plane and (unmet := await first_unmet(self._fleet, member.machine, SERVES)):
             return replace(unmet, waiting_for=waiting_for)
         return None
-
-    async def _static_pods(self, member: Member) -> Unmet | None:
-        """Look at all of them: a change of one restarts others, and so does a kubelet that restarts."""
-        machine = member.machine
-        cure = f"`talosctl -n {machine.address} containers -k` and the logs of what is missing say why"
-        api = await ready_api(self._fleet, self._machines, machine, self._patience)
-        found = await static_pods(api, _APPS, machine.address)
-        client = await self._fleet.client(machine)
-        for component in STATIC_PODS:
-            running = await client.component(component)
-            if seen := _missing(found.get(component.name), running.version):
-                return Unmet(f"{component.name}: {seen}", cure)
-        return await KUBERNETES.unmet(self._fleet, machine)
 
     async def _kubelet(self, member: Member, image: str) -> Unmet | None:
         if unmet := await KUBELET_HEALTHY.unmet(self._fleet, member.machine):
@@ -78,15 +68,6 @@ class Gates:
         if version and node.kubelet != version:
             return Unmet(f"its Node says {node.kubelet or 'nothing'}", cure)
         return None if node.ready else Unmet("its Node is not ready", cure)
-
-
-def _missing(pod: StaticPod | None, version: str) -> str:
-    """Say what is missing until a static pod runs as the machine has it in that version; empty where nothing is."""
-    if pod is None:
-        return "Kubernetes shows no static pod of it"
-    if pod.version != version:
-        return f"its pod is still the one of before (version {pod.version or 'unknown'}, not {version})"
-    return "" if pod.ready else "its pod is not ready"
 
 
 def _version(image: str) -> str:

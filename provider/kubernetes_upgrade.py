@@ -124,6 +124,7 @@ class _Upgrade:
                 text = await client.machine_configuration()
                 if images(text).get(component.name) != image:
                     await gates.others_serve(member)
+                    await gates.hand_off_vip(member, component)
                     self._patience.report(f"{label(member.machine)}: next: {component.name} {tag(image)}")
                     await client.apply(_patched(member, text, component, image), mode=ApplyMode.NO_REBOOT)
                 return await gates.unmet(member, component, image)

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AsyncExitStack
 from datetime import timedelta
+from functools import cached_property
 from typing import TypeAlias
 
 from machinery.identity import identity
@@ -47,6 +48,16 @@ class Reconfiguring:
     def newest(self) -> Fleet:
         """The machines, asked with the newest CA's client: for when all accept it."""
         return self._fleets[0]
+
+    @cached_property
+    def newest_credentials(self) -> Credentials:
+        """An os:admin that the newest CA signs, and that trusts this CA alone."""
+        return credentials(self._authorities[-1], self._authorities[-1].crt)
+
+    async def leave_out_absent(self, machines: Sequence[Machine]) -> None:
+        """Find the machines that ``running`` leaves out, without changing any."""
+        for machine in self.running(machines):
+            await self.give(machine, lambda text: text, "")
 
     def running(self, machines: Sequence[Machine]) -> list[Machine]:
         """Return those that were not left out: they wait for their first configuration, or leave and are silent."""

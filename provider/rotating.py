@@ -1,22 +1,24 @@
-"""Giving a living cluster other secrets: all machines each step, control planes first, and each is seen to work."""
+"""Rotate the CAs and the bootstrap token of a running cluster: each step on all machines, behind health gates."""
 
+import ssl
 from collections.abc import Collection, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
 
 from kubeapi import Client as KubernetesClient
 from kubeapi import KubernetesError
-from kubeapi.nodes import nodes
+from kubeapi.nodes import last_heartbeat, node_at
 from machinery.pki import client_certificate
 from machinery.secrets import KeyPair
 from provider.authorities import Authorities
 from provider.machine import Machine
-from provider.reconfiguring import LIFETIME, Reconfiguring, credentials
+from provider.reconfiguring import LIFETIME, Change, Reconfiguring, credentials
 from provider.refused import Refused
+from provider.restarting import RollingRestart
 from provider.rotating_token import rotate_token
 from provider.rotation import Place, Step, after
 from talosapi import CredentialsError, NotReady, TalosError
-from talosapi.conditions import ANSWERS, WORKER, Unmet, control_plane
+from talosapi.conditions import ANSWERS, Unmet
 from talosapi.kubernetes import Identity
 from talosapi.waiting import Patience, Report, until_met, wait
 
@@ -43,9 +45,9 @@ async def rotate(
             await machines.connect(stack)
             rotating = _Rotating(authorities, planes, workers, machines, patience)
             if len(authorities.talos) > 1:
-                await rotating.run(Place.TALOS)
+                await rotating.rotate_talos_ca()
             if len(authorities.kubernetes) > 1:
-                await rotating.run(Place.KUBERNETES)
+                await rotating.rotate_kubernetes_ca()
             if len(tokens) > 1:
                 await rotate_token(tokens, planes, workers, machines, patience)
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
@@ -69,51 +71,63 @@ class _Rotating:
         self._machines = machines
         self._patience = patience
 
-    async def run(self, place: Place) -> None:
-        """Take the steps one after the other; a step that is done everywhere changes nothing."""
-        pairs = self._authorities.talos if place is Place.TALOS else self._authorities.kubernetes
-        for plane in self._machines.running(self._planes):  # who is left out is known before any is waited for
-            await self._machines.give(plane, lambda text: text, "")
+    async def rotate_talos_ca(self) -> None:
+        """Take the three steps; after each, every machine must accept clients of the new CA."""
+        pairs = self._authorities.talos
         for step in Step:
-            change, said = partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
-            for machine in self._machines.running((*self._planes, *self._workers)):
-                changed = await self._machines.give(machine, change, said)
-                if place is Place.KUBERNETES and (changed or machine in self._planes):
-                    # One API server at a time, also behind one that a killed run has changed.
-                    await self._healthy([] if machine in self._planes else [machine])
-            await self._check(step, place, pairs[-1])
+            for machine in self._running():
+                await self._machines.give(machine, *_change(step, Place.TALOS, pairs))
+            trusted = "\n".join(pair.crt for pair in pairs) if step is Step.ACCEPT else pairs[-1].crt
+            wanted = [(machine, [ANSWERS]) for machine in self._running()]
+            await wait(wanted, credentials(pairs[-1], trusted), patience=self._patience)
 
-    async def _check(self, step: Step, place: Place, new: KeyPair) -> None:
-        """See that clients of the new CA are let in everywhere, by servers of the new CA once it is in use."""
-        if place is Place.TALOS:
-            trusted = [pair.crt for pair in self._authorities.talos] if step is Step.ACCEPT else [new.crt]
-            wanted = [(machine, [ANSWERS]) for machine in self._machines.running((*self._planes, *self._workers))]
-            await wait(wanted, credentials(new, "\n".join(trusted)), patience=self._patience)
-            return
-        await self._healthy(self._workers)
-        if step is not Step.ACCEPT:
-            context = _administrator(new).context()
-            for plane in self._machines.running(self._planes):
-                async with KubernetesClient(self._machines.newest.kubernetes_url(plane), context) as api:
-                    await until_met(plane, partial(self._nodes_speak, api), self._patience)
+    async def rotate_kubernetes_ca(self) -> None:
+        """Take the three steps; workers drop the old CA before the control planes do.
 
-    async def _healthy(self, workers: Sequence[Machine]) -> None:
-        """Wait until these workers and every control plane are."""
-        current, planes = self._authorities.talos[-1], self._machines.running(self._planes)
-        wanted = [(plane, control_plane([peer for peer in planes if peer is not plane])) for plane in planes]
-        everyone = [*wanted, *((worker, WORKER) for worker in self._machines.running(workers))]
-        await wait(everyone, credentials(current, current.crt), patience=self._patience)
+        A kubelet keeps its client certificate as long as its own machine accepts the CA that signed it. An API server
+        that dropped the old CA first would reject every kubelet that has not dropped it yet.
+        """
+        pairs = self._authorities.kubernetes
+        restart = RollingRestart(self._planes, self._workers, self._machines, self._patience)
+        for step in (Step.ACCEPT, Step.ISSUE):
+            await restart.change_all(*_change(step, Place.KUBERNETES, pairs))
+        drop, context = _change(Step.DROP, Place.KUBERNETES, pairs), _administrator(pairs[-1]).context()
+        control_planes = self._machines.running(self._planes)
+        for worker in self._machines.running(self._workers):
+            await restart.change_worker(worker, *drop)
+            for control_plane in control_planes[-1:]:
+                await self._wait_for_heartbeat(worker, control_plane, context)
+        await restart.change_control_planes(*drop)
+        for machine in control_planes:
+            await self._wait_for_heartbeat(machine, machine, context)
 
-    async def _nodes_speak(self, api: KubernetesClient) -> Unmet | None:
-        """See that the API server lets the new CA's client in, and hears of every machine's kubelet."""
-        there = {machine.address for machine in self._machines.running((*self._planes, *self._workers))}
-        try:
-            silent = [node.name for node in await nodes(api) if node.addresses & there and not node.heard]
-        except KubernetesError as error:
-            return Unmet(str(error), "the logs of kube-apiserver say why", "the Kubernetes API to have the new CA")
-        return (
-            Unmet(f"not heard of: {', '.join(silent)}", "`talosctl logs kubelet` says why", "Nodes") if silent else None
-        )
+    def _running(self) -> list[Machine]:
+        return self._machines.running((*self._planes, *self._workers))
+
+    async def _wait_for_heartbeat(self, machine: Machine, control_plane: Machine, context: ssl.SSLContext) -> None:
+        """Wait until the kubelet that runs now has renewed its Lease, read with a client certificate of the new CA."""
+        fleet = self._machines.newest
+        hint = f"`talosctl -n {machine.address} logs kubelet` shows why; run `up` again to resume"
+        waiting_for = "a heartbeat of its kubelet with a certificate of the new CA"
+
+        async def poll() -> Unmet | None:
+            try:
+                kubelet = (await (await fleet.client(machine)).services()).get("kubelet")
+                node = await node_at(api, machine.address, machine.name)
+                if node is None or (kubelet and await last_heartbeat(api, node.name) > kubelet.started):
+                    return None
+            except (KubernetesError, TalosError) as error:
+                return Unmet(str(error), hint, waiting_for)
+            return Unmet("the kubelet has not renewed its Lease since it restarted", hint, waiting_for)
+
+        if machine in self._running():
+            async with KubernetesClient(fleet.kubernetes_url(control_plane), context) as api:
+                await until_met(machine, poll, self._patience)
+
+
+def _change(step: Step, place: Place, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
+    """Return what a step does to a configuration, and the message for it."""
+    return partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
 
 
 def _administrator(authority: KeyPair) -> Identity:

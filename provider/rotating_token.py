@@ -9,6 +9,7 @@ from provider.machine import Machine
 from provider.manifests_words import why
 from provider.node import ready_api
 from provider.reconfiguring import Reconfiguring
+from provider.restarting import RollingRestart
 from provider.rotation import with_token
 from talosapi.conditions import Unmet
 from talosapi.waiting import Patience, until_met
@@ -28,7 +29,8 @@ async def rotate_token(
 ) -> None:
     """Bring the cluster to the last of all ``tokens`` that it had, wherever an earlier run left it.
 
-    Kubelets need it to join alone: nothing that runs notices. Raises NotReady, TalosError and Refused.
+    Kubelets only need it to join, but Talos restarts the kubelet and all static pods of a machine for a new one.
+    Raises NotReady, TalosError and Refused.
     """
     *old, new = tokens
 
@@ -46,8 +48,8 @@ async def rotate_token(
             await until_met(there[0], look, patience)
 
     await ask("a Secret with the new bootstrap token", partial(_make, new))
-    for machine in machines.running((*planes, *workers)):
-        await machines.give(machine, partial(with_token, new), "joins with the new bootstrap token from now on")
+    restart = RollingRestart(planes, workers, machines, patience)
+    await restart.change_all(partial(with_token, new), "joins with the new bootstrap token from now on")
     await ask("the old bootstrap tokens to go", partial(_delete, old))
 
 

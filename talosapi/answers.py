@@ -10,13 +10,15 @@ from typing import Any
 import yaml
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import DecodeError
+from google.protobuf.timestamp_pb2 import Timestamp
 
 from talosapi import results
 from talosapi.components import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
-from talosapi.gen import lifecycle_pb2, machine_pb2, resources_pb2, storage_pb2
+from talosapi.gen import cosi_pb2, lifecycle_pb2, machine_pb2, resources_pb2, storage_pb2
 
 _LARGEST_KUBECONFIG = 1 << 20  # bytes
 _LAST_LINES = 3
+_RUNNING = "CONTAINER_RUNNING"
 _IMAGES: Mapping[Component, Callable[[bytes], str]] = {
     API_SERVER: lambda spec: resources_pb2.APIServerConfigSpec.FromString(spec).image,
     CONTROLLER_MANAGER: lambda spec: resources_pb2.ControllerManagerConfigSpec.FromString(spec).image,
@@ -55,12 +57,35 @@ def applied(message: machine_pb2.ApplyConfiguration) -> results.Applied:
 def service(message: machine_pb2.ServiceInfo) -> results.Service:
     """Return a service with the last thing said about it."""
     events = message.events.events
+    starts = [index for index, event in enumerate(events) if event.state == "Starting"]
     return results.Service(
         id=message.id,
         state=message.state,
         healthy=None if message.health.unknown or not message.HasField("health") else message.health.healthy,
         message=message.health.last_message or (events[-1].msg if events else ""),
+        started=_seconds(events[starts[-1]].ts) if starts else 0.0,
+        has_crashed=any("going to restart" in event.msg for event in events[starts[-1] if starts else 0 :]),
     )
+
+
+def resource(message: cosi_pb2.Resource) -> results.Resource:
+    """Return a resource. Until its first update, ``updated`` can be older than ``created``."""
+    metadata = message.metadata
+    changed = _seconds(metadata.created if metadata.version == "1" else metadata.updated)
+    return results.Resource(metadata.id, metadata.version, changed, message.spec.proto_spec)
+
+
+def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[results.Container, ...]:
+    """Return the containers of pods, without their sandboxes."""
+    return tuple(
+        results.Container(info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING)
+        for info in messages
+        if info.id != info.pod_id
+    )
+
+
+def _seconds(time: Timestamp) -> float:
+    return time.seconds + time.nanos / 1e9
 
 
 def etcd_member(message: machine_pb2.EtcdMember) -> results.EtcdMember:

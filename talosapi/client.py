@@ -24,6 +24,7 @@ from talosapi.gen.storage_grpc import StorageServiceStub
 from talosapi.results import (
     Applied,
     ApplyMode,
+    Container,
     Disk,
     EtcdAlarm,
     EtcdMember,
@@ -31,6 +32,7 @@ from talosapi.results import (
     Installed,
     MachineStatus,
     RebootMode,
+    Resource,
     Running,
     Service,
     Version,
@@ -42,6 +44,7 @@ _SCHEMATIC, _MODULES = "schematic", "modules.dep"
 """The layers of an image that are no extensions: one has its id, one lists kernel modules."""
 _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=common_pb2.NS_SYSTEM)
 """Where talosctl keeps installer images too."""
+_KUBERNETES_NAMESPACE = "k8s.io"
 _CUT = frozenset({Code.UNAVAILABLE})
 T = TypeVar("T")
 
@@ -112,6 +115,29 @@ class Client:
         response = await self._ask(self._machine.ServiceList, Empty())
         listed = self._connection.single(response.messages).services
         return {service.id: answers.service(service) for service in listed}
+
+    async def restart_service(self, name: str) -> None:
+        """Stop a service and start it again."""
+        request = machine_pb2.ServiceRestartRequest(id=name)
+        self._connection.single((await self._connection.call(self._machine.ServiceRestart, [request], 60.0)).messages)
+
+    async def containers(self) -> tuple[Container, ...]:
+        """Return the containers of the machine's pods, exited ones too, as the container runtime has them now."""
+        request = machine_pb2.ContainersRequest(namespace=_KUBERNETES_NAMESPACE, driver=common_pb2.CRI)
+        response = await self._ask(self._machine.Containers, request)
+        return answers.containers(self._connection.single(response.messages).containers)
+
+    async def logs(self, name: str, *, container: bool = False, tail: int) -> str:
+        """Return the last lines of the log of a service, or of a container by its path. They may hold secrets."""
+        request = machine_pb2.LogsRequest(namespace="system", id=name, tail_lines=tail)
+        if container:
+            request.namespace, request.driver = _KUBERNETES_NAMESPACE, common_pb2.CRI
+        return (await self._collect(self._machine.Logs, request)).decode(errors="replace")
+
+    async def resources(self, namespace: str, kind: str) -> dict[str, Resource]:
+        """Return all resources of a type by ID."""
+        listed = await self._list(cosi_pb2.ListRequest(namespace=namespace, type=kind))
+        return {message.metadata.id: answers.resource(message) for message in listed}
 
     async def disks(self) -> tuple[Disk, ...]:
         """Ask for the machine's disks; answered in maintenance mode too."""

@@ -6,19 +6,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 
-from talosapi import clocks, kubernetes
+from talosapi import clocks, kubelet, kubernetes, static_pods
 from talosapi.errors import Code, CredentialsError, TalosError
 from talosapi.fleet import Fleet, Machine
-from talosapi.results import EtcdMember, MachineStatus, Stage
-
-
-@dataclass(frozen=True)
-class Unmet:
-    """A condition that does not hold: what was seen, what a person can do, and what is waited for."""
-
-    seen: str
-    cure: str
-    waiting_for: str = ""
+from talosapi.results import EtcdMember, MachineStatus, Service, Stage
+from talosapi.unmet import Unmet
 
 
 @dataclass(frozen=True)
@@ -129,19 +121,31 @@ async def _time_synchronised(fleet: Fleet, machine: Machine) -> Unmet | None:
     return Unmet(f"its time is not synchronised: {clocks.told(await clocks.of_machine(client))}", clocks.CURE)
 
 
-def _service_healthy(service: str) -> Condition:
-    async def look(fleet: Fleet, machine: Machine) -> Unmet | None:
-        found = (await (await fleet.client(machine)).services()).get(service)
-        if found and found.up:
-            return None
-        seen = f"{service} is {found.state}" if found else f"it has no service {service}"
-        if found and found.state == "Running":
-            seen = f"{service} is running but not healthy"
-        if found and found.message:
-            seen += f": {found.message}"
-        return Unmet(seen, f"`talosctl -n {machine.address} logs {service}` says why")
+def _unhealthy(machine: Machine, name: str, service: Service | None) -> Unmet | None:
+    if service and service.up:
+        return None
+    seen = f"{name} is {service.state}" if service else f"it has no service {name}"
+    if service and service.state == "Running":
+        seen = f"{name} is running but not healthy"
+    if service and service.message:
+        seen += f": {service.message}"
+    return Unmet(seen, f"`talosctl -n {machine.address} logs {name}` says why")
 
-    return Condition(f"{service} to be healthy", look)
+
+async def _etcd_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
+    return _unhealthy(machine, "etcd", (await (await fleet.client(machine)).services()).get("etcd"))
+
+
+async def _kubelet_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
+    client = await fleet.client(machine)
+    service = (await client.services()).get("kubelet")
+    unmet = _unhealthy(machine, "kubelet", service)
+    if service is None:
+        return unmet
+    if await kubelet.restart_pending(client, service):
+        hint = f"`talosctl -n {machine.address} dmesg` shows why if Talos cannot restart it"
+        return Unmet("kubelet has not restarted with the new configuration yet", hint)
+    return unmet and await kubelet.with_last_error(client, service, unmet)
 
 
 def votes(peers: Sequence[Machine]) -> Condition:
@@ -201,9 +205,14 @@ ANSWERS = Condition("its machine API to answer with the cluster's certificate", 
 BOOTED = Condition("it to have booted", _booted)
 READY = Condition("it to run and be ready", _ready)
 TIME = Condition("its time to be synchronised", _time_synchronised)
-ETCD = _service_healthy("etcd")
+ETCD = Condition("etcd to be healthy", _etcd_healthy)
 KUBERNETES = Condition("the Kubernetes API on it to be ready", _kubernetes_ready)
-KUBELET = _service_healthy("kubelet")
+KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)
+STATIC_PODS = Condition("its static pods to be ready", static_pods.unmet)
+
+SERVES = (KUBELET, STATIC_PODS, KUBERNETES)
+"""A control plane runs Kubernetes with its current configuration. The order matters: /readyz is asked last, when the
+old API server is known to be gone."""
 
 WORKER = (ANSWERS, TIME, BOOTED, KUBELET)
 """What a worker must do to be healthy."""
@@ -211,4 +220,4 @@ WORKER = (ANSWERS, TIME, BOOTED, KUBELET)
 
 def control_plane(peers: Sequence[Machine] = ()) -> tuple[Condition, ...]:
     """Return what a control plane must do to be healthy, also in the eyes of its peers."""
-    return (ANSWERS, TIME, BOOTED, ETCD, votes(peers), KUBERNETES, KUBELET)
+    return (ANSWERS, TIME, BOOTED, ETCD, votes(peers), *SERVES)

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import json
 import ssl
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -67,10 +68,26 @@ class Identity:
 
 async def readyz(address: str, context: ssl.SSLContext, *, port: int = PORT, timeout: float = 5.0) -> Readiness:
     """Ask ``https://<address>:<port>/readyz`` within ``timeout`` seconds; raises KubernetesError."""
+    return _readiness(await _request(address, port, context, "/readyz?verbose", timeout))
+
+
+async def get(address: str, context: ssl.SSLContext, path: str, *, port: int, timeout: float) -> dict[str, Any]:
+    """Return an object or a list from the API server at an address; raises KubernetesError."""
+    answer = await _request(address, port, context, path, timeout)
+    where = ways.written(address, port)
+    if answer.status != HTTPStatus.OK:
+        raise KubernetesError(f"{where} answers with status {answer.status}")
+    try:
+        return dict(json.loads(answer.body))
+    except (ValueError, TypeError):
+        raise KubernetesError(f"{where} answered with something that is not JSON") from None
+
+
+async def _request(address: str, port: int, context: ssl.SSLContext, path: str, timeout: float) -> https.Answer:
     where = ways.written(address, port)
     try:
         async with asyncio.timeout(timeout):
-            return _readiness(await https.ask(address, port, context, "/readyz?verbose"))
+            return await https.ask(address, port, context, path)
     except TimeoutError:
         raise KubernetesError(f"no answer from {where} within {timeout:g} s") from None
     except ssl.SSLCertVerificationError as error:

@@ -1,6 +1,6 @@
 """What machines answer, as values."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 
 from talosapi.gen import machine_pb2
@@ -87,6 +87,10 @@ class Service:
     state: str
     healthy: bool | None
     message: str
+    started: float = field(default=0.0, compare=False)
+    """When Talos last started it, as Unix time on the machine's clock; 0 if its events do not reach that far back."""
+    has_crashed: bool = False
+    """Its process has exited since then."""
 
     @property
     def up(self) -> bool:
@@ -158,7 +162,33 @@ class MachineStatus:
 
 @dataclass(frozen=True)
 class Running:
-    """A part of Kubernetes as Talos runs it: its image, and the version of its arguments, which its pod has too."""
+    """A part of Kubernetes as Talos runs it: its image, and the version of the resource that names the image."""
 
     image: str
     version: str
+
+
+@dataclass(frozen=True)
+class Resource:
+    """A resource of the machine's state. ``changed`` is Unix time on the machine's clock; ``spec`` may hold secrets."""
+
+    id: str
+    version: str
+    changed: float
+    spec: bytes = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Container:
+    """A container of a Kubernetes pod. ``pod`` is ``<namespace>/<name>``; ``id`` is the start of its container ID."""
+
+    pod: str
+    name: str
+    id: str
+    image: str
+    running: bool
+
+    @property
+    def path(self) -> str:
+        """The name under which Talos serves its log."""
+        return f"{self.pod}:{self.name}:{self.id}"

@@ -128,7 +128,7 @@ async def _wait(fleet: Fleet, machine: Machine, conditions: Sequence[Condition],
 
 
 async def until_met(machine: Machine, look: Callable[[], Awaitable[T | Unmet]], patience: Patience) -> T:
-    """Look until nothing is unmet, and return what was found then; raises NotReady when the time is up."""
+    """Look until nothing is unmet, and return what was found then; raises NotReady when waiting cannot help."""
     clock = asyncio.get_running_loop().time
     start, pause, told = clock(), patience.pace.first, ""
     unmet = _NOTHING_YET
@@ -148,7 +148,7 @@ async def until_met(machine: Machine, look: Callable[[], Awaitable[T | Unmet]], 
                 told = unmet.waiting_for
                 patience.report(f"{label(machine)}: waiting for {told}")
             waited = clock() - start
-            if waited + pause > patience.timeout:
+            if unmet.final or waited + pause > patience.timeout:
                 raise NotReady(label(machine), unmet.waiting_for, unmet.seen, unmet.cure, waited=waited)
             await asyncio.sleep(pause)
             pause = min(pause * patience.pace.factor, patience.pace.longest)

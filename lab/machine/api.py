@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from lab.machine.apply import apply_configuration
+from lab.machine.container_calls import CONTAINERS
 from lab.machine.cosi import COSI
 from lab.machine.dispatch import Implementation
 from lab.machine.etcd_calls import ETCD
@@ -18,6 +19,7 @@ from lab.machine.upgrade import UPGRADE_CALLS
 
 IMPLEMENTATIONS: Mapping[str, Implementation] = {
     **INSPECT,
+    **CONTAINERS,
     **LIFECYCLE,
     **RESET,
     **ETCD,

@@ -12,6 +12,7 @@ from pathlib import Path
 _PDEATHSIG = 1
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None  # loaded here: between fork and exec nothing may be
 _GRACE = 10.0  # real seconds between the polite and the rude end
+_TAIL = 1 << 16  # bytes
 _GO = {"GOMAXPROCS": "1"}
 """A dozen of them share one computer: with more threads, each spends much of its time looking for work."""
 
@@ -29,6 +30,12 @@ class Child:
     def alive(self) -> bool:
         """Whether it runs."""
         return self._process is not None and self._process.returncode is None
+
+    def output(self) -> str:
+        """Return the end of what it has written."""
+        with self._log.open("rb") as log:
+            log.seek(max(self._log.stat().st_size - _TAIL, 0))
+            return log.read().decode(errors="replace")
 
     async def start(self, options: Iterable[tuple[str, str]], program: Path | None = None) -> None:
         """Start it with options as ``--key=value``; some programs take one several times.

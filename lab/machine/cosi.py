@@ -108,16 +108,17 @@ def _resources(call: Call) -> Iterator[cosi_pb2.Resource]:
     if call.request.namespace != kind.namespace:
         return
     for item in kind.items(call.session):
+        key = f"{kind.type}/{item.id}"
         metadata = cosi_pb2.Metadata(
             namespace=kind.namespace,
             type=kind.type,
             id=item.id,
-            version=str(call.session.versions.of(f"{kind.type}/{item.id}", item.proto)),
+            version=str(call.session.versions.of(key, item.proto)),
             phase="running",
             annotations={"talos.dev/yaml-spec": "1"} if kind.type.startswith("MachineConfigs") else {},
         )
-        metadata.created.GetCurrentTime()
-        metadata.updated.GetCurrentTime()
+        for timestamp in (metadata.created, metadata.updated):
+            timestamp.FromNanoseconds(int(call.session.versions.changed[key] * 1e9))
         yield cosi_pb2.Resource(metadata=metadata, spec=cosi_pb2.Spec(proto_spec=item.proto, yaml_spec=item.yaml))
 
 

@@ -10,4 +10,7 @@ STOP = 4.0  # stopping pods and services before a reboot
 CRI = 2.0  # until the container runtime is up
 KUBELET = 3.0
 API_SERVER = 8.0  # from a healthy etcd to an API server that answers
+STATIC_POD_POLL = 20.0  # until the kubelet sees a changed static pod
+CERTIFICATES = 3.0  # issuing the certificates of the control plane again
+FLAG_PARSING = 0.5  # until a component with a bad flag exits
 RETRY = 3.0  # between attempts of anything that is tried again

@@ -11,6 +11,8 @@ SECOND_BOOTSTRAP = "a bootstrap on a second machine"
 WRONG_MACHINE = "a configuration on the wrong machine"
 OTHER_CLUSTER = "another etcd cluster in the place of the one before"
 REVISION = "a revision of etcd that is lower than before"
+TWO_RESTARTING = "two API servers restarting at once"
+KUBELET_LOCKED_OUT = "an API server that rejects the certificate of a worker's kubelet"
 NO_FALLBACK = "no version left that a machine has run"
 INSTALLED_TWICE = "a machine installed twice for one upgrade"
 
@@ -22,6 +24,7 @@ class _Cluster:
     revisions: dict[str, int] = field(default_factory=dict)  # what each member answered last
     voting: set[str] = field(default_factory=set)
     up: set[str] = field(default_factory=set)
+    restarting: set[str] = field(default_factory=set)  # control planes whose API server was replaced, until it is up
     broken: set[str] = field(default_factory=set)
 
 
@@ -128,7 +131,16 @@ class Invariants:
             self._journal.violation(REVISION, machine, before=before, revision=entry["revision"])
         cluster.revisions[machine] = entry["revision"]
 
+    def _on_apiserver_restart(self, machine: str, cluster: _Cluster, _: Entry) -> None:
+        cluster.restarting.add(machine)
+        if len(cluster.restarting) > 1:
+            self._journal.violation(TWO_RESTARTING, machine, restarting=sorted(cluster.restarting))
+
+    def _on_apiserver_up(self, machine: str, cluster: _Cluster, _: Entry) -> None:
+        cluster.restarting.discard(machine)
+
     def _on_etcd_down(self, machine: str, cluster: _Cluster, _: Entry) -> None:
+        cluster.restarting.discard(machine)
         cluster.up.discard(machine)
         if machine in self._machines:
             self._check(machine, cluster)

@@ -13,14 +13,17 @@ from lab.machine.kubelet import API_PORT, node_ips
 from lab.machine.kubernetes_resources import STATIC_PODS
 from lab.machine.nodes import Nodes, static_pods
 from lab.machine.pki import server_context
+from lab.machine.pods import Container
+from lab.machine.simulated_pods import run_pods
 from lab.machine.web import Answer, Request, WebServer
-from machinery.pki import SERVER
+from machinery.pki import CLIENT, SERVER
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
 
 _NODES = "/api/v1/nodes"
 _NODE = f"{_NODES}/"
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/"
 _SYSTEM = "namespaces/kube-system"
 _LISTS = {
     _NODES: "NodeList",
@@ -47,19 +50,25 @@ class KubeApi:
         self._web = WebServer(self._serve)
         self._shared: dict[str, asyncio.Server] = {}
         self.running = False
+        self.containers: dict[str, Container] = {}
         self.nodes = Nodes(session)
         self.tokens = Tokens(session)
 
     async def run(self) -> None:
-        """Wait for etcd, then listen."""
+        """Run the static pods until cancelled."""
+        await run_pods(self._session, self)
+
+    async def listen(self) -> None:
+        """Start to serve, as soon as the address is free and the arguments fit."""
         session = self._session
-        while not (session.etcd and session.etcd.healthy and session.kubelet.running):
-            await session.machine.world.clock.sleep(1.0, at_least=0.1)
-        await session.machine.world.clock.sleep(durations.API_SERVER)
+        self._web = WebServer(self._serve)
         while not self.running:
             self.running = _starts(session) and await self._listen(session.address) is not None
             if not self.running:
                 await session.machine.world.clock.sleep(durations.RETRY, at_least=0.5)
+        for vip in session.vips:
+            if vip.held:
+                await self.hold(vip.ip)
         session.machine.record("apiserver-up")
 
     async def hold(self, ip: str) -> bool:
@@ -153,14 +162,9 @@ class KubeApi:
         if _ADMIN not in request.organizations:
             return _status(403, f"User {request.name!r} cannot read at the cluster scope")
         if path in _LISTS:
-            version = "/".join(path.split("/")[2:4]) if path.startswith("/apis/") else "v1"
-            query = {key: values[0] for key, values in parse_qs(urlsplit(request.path).query).items()}
-            if path == _NODES and (told := kube_nodes.not_simulated(query)):
-                return _status(400, told)
-            items = await self._items(path, query.get("labelSelector", ""))
-            if path == _NODES and kube_table.wanted(request.headers):
-                return Answer.of(kube_table.nodes_table(items))
-            return Answer.of({"kind": _LISTS[path], "apiVersion": version, "metadata": {}, "items": items})
+            return await self._list(path, request)
+        if path.startswith(_LEASES) and (lease := self.nodes.lease(path.removeprefix(_LEASES))):
+            return Answer.of(lease)
         if path.startswith(SECRETS):
             return await self._secret(request, path.removeprefix(SECRETS))
         if path.startswith(_NODE) and request.method in ("GET", "PATCH", "DELETE"):
@@ -175,6 +179,16 @@ class KubeApi:
             return Answer.of(node) if node else _status(404, f'nodes "{name}" not found')
         return _status(404, "the server could not find the requested resource")
 
+    async def _list(self, path: str, request: Request) -> Answer:
+        version = "/".join(path.split("/")[2:4]) if path.startswith("/apis/") else "v1"
+        query = {key: values[0] for key, values in parse_qs(urlsplit(request.path).query).items()}
+        if path == _NODES and (told := kube_nodes.not_simulated(query)):
+            return _status(400, told)
+        items = await self._items(path, query.get("labelSelector", ""))
+        if path == _NODES and kube_table.wanted(request.headers):
+            return Answer.of(kube_table.nodes_table(items))
+        return Answer.of({"kind": _LISTS[path], "apiVersion": version, "metadata": {}, "items": items})
+
     async def _secret(self, request: Request, name: str) -> Answer:
         if request.method == "PATCH":  # an apply: nobody else manages these here
             await self.tokens.put(name, json.loads(request.body))
@@ -187,7 +201,9 @@ class KubeApi:
         if path == _NODES:
             return [node for node in await self.nodes.all() if kube_nodes.matches(node, selector)]
         named = selector.replace(" ", "").removeprefix("k8s-app").strip("=")
-        apps = named.removeprefix("in(").removesuffix(")").split(",")
+        apps = (
+            STATIC_PODS if selector == "tier=control-plane" else named.removeprefix("in(").removesuffix(")").split(",")
+        )
         found = [pod for app in STATIC_PODS if app in apps for pod in static_pods(self._session, app)]
         return found if path.endswith("/pods") else []
 
@@ -199,7 +215,8 @@ class KubeApi:
         created = before["metadata"].get("creationTimestamp") if before else None
         node["metadata"]["creationTimestamp"] = created or kube_table.timestamp()
         await self.nodes.put(name, node)
-        return Answer.of({})
+        issued = self._session.settings.kubernetes_ca.issue(f"system:node:{name}", [CLIENT])
+        return Answer.of({"certificate": issued.crt.decode()})  # in place of a certificate signing request
 
 
 def _status(code: int, message: str) -> Answer:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from lab.machine import durations
 from lab.machine.documents import section
-from lab.machine.pki import client_context
+from lab.machine.pki import client_context, issued_by
 from lab.machine.web import ask
 from talosapi.ways import written
 
@@ -26,6 +26,8 @@ class Kubelet:
         self._session = session
         self.running = False
         self.joined = False
+        self.certificate = b""
+        """Its client certificate, which it keeps through restarts while its machine accepts the CA."""
 
     async def run(self) -> None:
         """Start, then try until the cluster takes the node."""
@@ -33,8 +35,10 @@ class Kubelet:
         await session.machine.world.clock.sleep(durations.KUBELET)
         self.running = True
         context = client_context(session.settings.accepted_kubernetes_cas)
+        if self.certificate and not issued_by(self.certificate, session.settings.accepted_kubernetes_cas):
+            self.certificate = b""
         token = str(session.settings.cluster.get("token", ""))
-        while not self.joined:
+        while session.settings.registers_node and not self.joined:
             for host, port in servers(session):
                 with contextlib.suppress(OSError, TimeoutError):
                     path = f"/api/v1/nodes/{session.hostname}"
@@ -42,15 +46,21 @@ class Kubelet:
                     answer = await ask(host, port, context, path, method="PUT", body=node(session), headers=headers)
                     if answer.status == 200:
                         self.joined = True
+                        self.certificate = self.certificate or answer.json()["certificate"].encode()
                         session.machine.record("kubelet-joined", via=written(host, port))
                         break
             else:
                 world = session.machine.world
                 await world.clock.sleep(durations.RETRY, at_least=max(0.2, len(world.machines) / _TRIES))
 
-    def stop(self) -> None:
+    def cut(self) -> None:
         """It runs no more; whoever started ``run`` has cancelled it."""
         self.running = self.joined = False
+
+    def stop(self) -> None:
+        """It runs no more, and asks for another certificate when it starts again."""
+        self.cut()
+        self.certificate = b""
 
 
 def node(session: "Session") -> dict[str, Any]:

@@ -2,10 +2,11 @@
 
 import json
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from lab.machine.gateway import EtcdError, Gateway
-from lab.machine.kubernetes_resources import image_of, version_of
+from lab.machine.pki import issued_by
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
@@ -29,7 +30,7 @@ class Nodes:
     async def one(self, name: str) -> dict[str, Any] | None:
         """One Node."""
         stored = await self._etcd().get(_PREFIX + name)
-        return self._with_condition(json.loads(stored), self._joined()) if stored else None
+        return self._with_condition(json.loads(stored), self._joined(name)) if stored else None
 
     async def put(self, name: str, node: Mapping[str, Any]) -> None:
         """Register a Node; what others set on it stays: whether pods may come, and their annotations."""
@@ -49,14 +50,30 @@ class Nodes:
         """Forget a Node; its machine registers another one when it boots."""
         await self._etcd().delete(_PREFIX + name)
 
+    def lease(self, name: str) -> dict[str, Any] | None:
+        """The Lease of a Node whose kubelet sends heartbeats now."""
+        if name not in self._joined(name):
+            return None
+        renewed = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        return {"metadata": {"name": name}, "spec": {"holderIdentity": name, "renewTime": renewed}}
+
     def _etcd(self) -> Gateway:
         if self._session.etcd is None:
             raise EtcdError("etcd does not run")
         return self._session.etcd.local()
 
-    def _joined(self) -> set[str]:
-        peers = self._session.machine.world.peers(self._session.settings)
-        return {peer.session.hostname for peer in peers if peer.session and peer.session.kubelet.joined}
+    def _joined(self, only: str = "") -> set[str]:
+        """The names of the Nodes, or of ``only`` one, whose kubelet runs and has a certificate that is accepted."""
+        world, settings = self._session.machine.world, self._session.settings
+        accepted = {
+            peer.session.settings.accepted_kubernetes_cas for peer in world.control_planes(settings) if peer.session
+        }
+        sessions = (peer.session for peer in world.peers(settings) if peer.session and peer.session.kubelet.joined)
+        return {
+            session.hostname
+            for session in sessions
+            if only in ("", session.hostname) and any(issued_by(session.kubelet.certificate, cas) for cas in accepted)
+        }
 
     def _with_condition(self, node: dict[str, Any], joined: set[str]) -> dict[str, Any]:
         ready = node["metadata"]["name"] in joined
@@ -68,26 +85,15 @@ class Nodes:
 
 
 def static_pods(session: "Session", app: str) -> list[dict[str, Any]]:
-    """The pods of one control plane component, one on every control plane that runs."""
+    """The mirror pods of one control plane component, one on every control plane that has started it."""
     pods = []
     for peer in session.machine.world.control_planes(session.settings):
         other = peer.session
-        if other and other.kubeapi:
-            ready = "True" if other.kubeapi.running else "False"
-            name = f"{app}-{other.hostname}"
-            metadata = {
-                "name": name,
-                "namespace": "kube-system",
-                "labels": {"k8s-app": app},
-                "annotations": {"talos.dev/config-version": version_of(other, app)},
-            }
-            status = {
-                "phase": "Running",
-                "hostIP": other.address,
-                "conditions": [{"type": "Ready", "status": ready}],
-            }
-            spec = {"nodeName": other.hostname, "containers": [{"name": app, "image": image_of(other, app)}]}
-            pods.append({"metadata": metadata, "spec": spec, "status": status})
+        if other and other.kubeapi and other.kubelet.joined and (container := other.kubeapi.containers.get(app)):
+            pod = container.pod.manifest
+            pod["metadata"] |= {"name": f"{app}-{other.hostname}", "namespace": "kube-system"}
+            pod["spec"]["nodeName"] = other.hostname
+            pods.append(pod | {"status": container.pod_status | {"hostIP": other.address}})
     return pods
 
 

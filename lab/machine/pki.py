@@ -1,12 +1,15 @@
 """Certificates of simulated machines: what Talos issues from the authorities in its configuration."""
 
+import contextlib
 import hashlib
 import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache
 
 from cryptography import x509
+from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from machinery import KeyPair, pki
@@ -58,6 +61,17 @@ class Authority:
         ca, key = KeyPair(self.crt.decode(), self.key.decode()), ec.generate_private_key(ec.SECP256R1())
         made = issue(ca, key, named(organization, name), usages, now=begin, lifetime=_SLACK + _VALIDITY, hosts=hosts)
         return Pair(made.crt.encode(), made.key.encode())
+
+
+@lru_cache(maxsize=4096)
+def issued_by(certificate: bytes, authorities: bytes) -> bool:
+    """Return whether one of the CAs signed a certificate; both are PEM."""
+    leaf = x509.load_pem_x509_certificate(certificate)
+    for authority in x509.load_pem_x509_certificates(authorities):
+        with contextlib.suppress(ValueError, TypeError, InvalidSignature):
+            leaf.verify_directly_issued_by(authority)
+            return True
+    return False
 
 
 def new_authority(organization: str) -> Authority:

@@ -1,5 +1,6 @@
 """What a resource of a machine is, whatever its type."""
 
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -52,10 +53,13 @@ class Versions:
     def __init__(self) -> None:
         """Nothing was seen yet."""
         self._seen: dict[str, tuple[bytes, int]] = {}
+        self.changed: dict[str, float] = {}
+        """When each resource got its version, as Unix time."""
 
     def of(self, key: str, content: bytes) -> int:
         """The version of a resource with this content, from 1 on."""
         before, version = self._seen.get(key, (b"", 0))
         if before != content or not version:
             self._seen[key] = (content, version + 1)
+            self.changed[key] = time.time()
         return self._seen[key][1]

@@ -12,9 +12,9 @@ _OPERATE = frozenset({ADMIN, OPERATOR})
 _ADMINISTER = frozenset({ADMIN})
 
 _MACHINE: Mapping[str, frozenset[str]] = {
-    **dict.fromkeys(("Version", "Hostname", "Memory", "ServiceList", "Events"), _READ),
+    **dict.fromkeys(("Version", "Hostname", "Memory", "ServiceList", "Events", "Containers", "Logs"), _READ),
     **dict.fromkeys(("EtcdMemberList", "EtcdStatus"), _READ | {ETCD_BACKUP}),
-    **dict.fromkeys(("Reboot", "Shutdown"), _OPERATE),
+    **dict.fromkeys(("Reboot", "Shutdown", "ServiceRestart"), _OPERATE),
     **dict.fromkeys(("ImagePull", "EtcdAlarmList", "EtcdAlarmDisarm", "EtcdDefragment"), _OPERATE),
     "EtcdSnapshot": _OPERATE | {ETCD_BACKUP},
     "ApplyConfiguration": frozenset({ADMIN, READER}),  # readers in maintenance mode only: the call itself looks

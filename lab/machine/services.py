@@ -24,17 +24,21 @@ class Service:
     state: str = "Running"
     healthy: bool | None = True
     message: str = ""
+    started: float = 0.0
+    """When it was last started, as Unix time, if that was not with the boot."""
 
     def message_of(self, since: float) -> ServiceInfo:
         """As the machine API has it; it has been like this since then, Unix time."""
-        changed = Timestamp(seconds=int(since))
+        changed = Timestamp()
+        changed.FromNanoseconds(int((self.started or since) * 1e9))
         said = self.message or ("Health check successful" if self.healthy else f"Started task {self.id}")
         health = ServiceHealth(
             unknown=self.healthy is None,
             healthy=bool(self.healthy),
             last_message=said if self.healthy else self.message,
         )
-        events = ServiceEvents(events=[ServiceEvent(msg=said, state=self.state, ts=changed)])
+        start = ServiceEvent(msg="Starting service", state="Starting", ts=changed)
+        events = ServiceEvents(events=[start, ServiceEvent(msg=said, state=self.state, ts=changed)])
         return ServiceInfo(id=self.id, state=self.state, events=events, health=health)
 
 
@@ -59,9 +63,19 @@ def _services(session: "Session") -> Iterator[Service]:
     yield Service("cri") if session.cri else Service("cri", "Preparing", None, "Running pre state")
     if not session.cri:
         return
-    yield Service("kubelet") if session.kubelet.running else Service("kubelet", "Preparing", None, "Running pre state")
+    yield _kubelet(session)
     if session.settings.is_control_plane:
         yield Service("trustd")
     if session.etcd:
         etcd = session.etcd
         yield Service("etcd", etcd.state, etcd.healthy if etcd.state == "Running" else None, etcd.message)
+
+
+def _kubelet(session: "Session") -> Service:
+    started = session.kubelet_service.started
+    if session.kubelet.running:
+        return Service("kubelet", started=started)
+    if session.kubelet_service.error:
+        crashed = 'Error running Containerd(kubelet), going to restart forever: task "kubelet" failed: exit code 1'
+        return Service("kubelet", "Waiting", False, crashed, started)
+    return Service("kubelet", "Preparing", None, "Running pre state", started)

@@ -11,15 +11,20 @@ from lab.machine import boot, durations, sequences, status
 from lab.machine.api_port import ApiPort
 from lab.machine.configuration import read
 from lab.machine.etcd import Etcd
+from lab.machine.invariants import KUBELET_LOCKED_OUT
 from lab.machine.kubeapi import KubeApi
 from lab.machine.kubelet import Kubelet
+from lab.machine.kubelet_service import KubeletService
 from lab.machine.kubernetes.cloud_controller import CloudController
 from lab.machine.kubernetes.control_plane import ControlPlane
 from lab.machine.kubernetes.host import TalosHost
 from lab.machine.kubernetes.kubelet import PodlessKubelet
+from lab.machine.pki import issued_by
+from lab.machine.pods import Container
 from lab.machine.resource import Versions
 from lab.machine.session_ends import REBOOT, SHUTDOWN
 from lab.machine.settings import Settings
+from lab.machine.static_pods import StaticPods
 from lab.machine.try_mode import TryMode
 from lab.machine.vip import SharedAddress
 from talosapi.gen.machine_pb2 import MachineStatusEvent
@@ -60,9 +65,9 @@ class Session:
         self._born = machine.world.clock.now()
         self._tasks: set[asyncio.Task[None]] = set()
         self._services: list[asyncio.Task[None]] = []
-        self._serving: asyncio.Task[None] | None = None
-        self._kubelet_runs: asyncio.Task[None] | None = None
         self.try_mode = TryMode(self)
+        self.static_pods = StaticPods(self)
+        self.kubelet_service = KubeletService(self)
 
     @property
     def configured(self) -> bool:
@@ -93,11 +98,17 @@ class Session:
         """Simulated seconds since this boot."""
         return self.machine.world.clock.now() - self._born
 
+    @property
+    def containers(self) -> list[Container]:
+        """The newest container of each static pod."""
+        return list(self.kubeapi.containers.values()) if self.kubeapi else []
+
     async def run(self) -> str:
         """Live to the end of this session and return how it ended."""
         if not self.configured:
             await self._maintain()
         self.machine.note(self.settings)
+        self._reconcile()
         self.spawn(self.api_port.open())
         self.sequences.start(sequences.BOOT, "", lambda: boot.boot(self))
         how = await self.ending
@@ -118,8 +129,10 @@ class Session:
         if not before.complete:
             if settings.complete:
                 self._configured.set()
-        elif self.running:
-            self.spawn(self._reconfigure(before))
+        else:
+            self._reconcile()
+            if self.running:
+                self.spawn(self._reconfigure(before))
 
     def keep(self, text: str) -> None:
         """Keep a configuration for the next boot; before Talos is installed, the installation writes it."""
@@ -211,23 +224,26 @@ class Session:
         self.etcd = Etcd(self)
         programs = self.machine.world.kubernetes
         self.kubeapi = ControlPlane(self, programs) if programs else KubeApi(self)
-        self.start(self.etcd.run())
-        self._serve_kubernetes()
-
-    def _serve_kubernetes(self) -> None:
-        assert self.kubeapi  # noqa: S101 - control planes only
-        self._serving = self.spawn(self.kubeapi.run())
-        self._services.append(self._serving)
+        self.start(self.etcd.run(), self.kubeapi.run())
         self._campaign()
 
     def start_kubelet(self) -> None:
-        """Start the kubelet, or start it again."""
-        self._kubelet_runs = self.spawn(self.kubelet.run())
-        self._services.append(self._kubelet_runs)
+        """Start the kubelet."""
+        self.kubelet_service.start()
+
+    def start_service(self, service: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Run a service until the machine stops them all."""
+        self._services.append(task := self.spawn(service))
+        return task
 
     def start(self, *services: Coroutine[Any, Any, None]) -> None:
         """Run services until the machine stops them all."""
-        self._services += [self.spawn(service) for service in services]
+        for service in services:
+            self.start_service(service)
+
+    def _reconcile(self) -> None:
+        self.static_pods.reconcile()
+        self.kubelet_service.reconcile()
 
     def _campaign(self) -> None:
         assert self.kubeapi  # noqa: S101 - control planes only
@@ -236,36 +252,24 @@ class Session:
 
     async def _reconfigure(self, before: Settings) -> None:
         after = self.settings
-        other_authority = (before.kubernetes_ca, before.accepted_kubernetes_cas) != (
-            *(after.kubernetes_ca, after.accepted_kubernetes_cas),
-        )
-        if self.kubeapi and (before.vips != after.vips or other_authority):
+        if self.kubeapi and before.accepted_kubernetes_cas != after.accepted_kubernetes_cas:
+            self._check_kubelets_are_accepted()
+        if self.kubeapi and before.vips != after.vips:
             for vip in self.vips:
                 await vip.resign()
-                vip.stop()
-            if other_authority:
-                await self._restart_kubernetes()
-            else:
-                self._campaign()
-        told = (before.kubernetes_version, before.hostname) != (after.kubernetes_version, after.hostname)
-        if (other_authority or told) and self.kubelet.running:
-            if self._kubelet_runs:
-                self._kubelet_runs.cancel()
-            self.kubelet.stop()
-            await self.machine.world.clock.sleep(durations.STOP)
-            self.start_kubelet()
+            self._campaign()
         if (before.os_ca, before.accepted_cas, before.cert_sans, before.hostname) != (
             *(after.os_ca, after.accepted_cas, after.cert_sans, after.hostname),
         ):
             await self.api_port.again()
 
-    async def _restart_kubernetes(self) -> None:
-        """Restart what has certificates of the cluster's authority, as static pods with other files are."""
-        assert self.kubeapi and self._serving  # noqa: S101 - control planes only
-        self._serving.cancel()
-        self.kubeapi.close()
-        await self.machine.world.clock.sleep(durations.STOP)
-        self._serve_kubernetes()
+    def _check_kubelets_are_accepted(self) -> None:
+        """The API server reloads its client CAs at once. Kubelets of control planes use their own API server."""
+        world = self.machine.world
+        for peer in world.peers(self.settings):
+            certificate = peer.session.kubelet.certificate if peer.session and not peer.session.kubeapi else b""
+            if certificate and not issued_by(certificate, self.settings.accepted_kubernetes_cas):
+                world.journal.violation(KUBELET_LOCKED_OUT, peer.name, by=self.machine.name)
 
     def _done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)

@@ -127,8 +127,16 @@ class Settings:
 
     def image(self, component: str) -> str:
         """The image of a part of Kubernetes, by its key in the configuration, such as ``apiServer``."""
-        of = self.machine if component == "kubelet" else self.cluster
-        return str(section(of.get(component)).get("image", ""))
+        return str(self.component(component).get("image", ""))
+
+    def component(self, key: str) -> Document:
+        """The section of a part of Kubernetes, by its key in the configuration."""
+        return section((self.machine if key == "kubelet" else self.cluster).get(key))
+
+    @property
+    def registers_node(self) -> bool:
+        """Whether the kubelet creates a Node, and with it mirror pods."""
+        return not self.component("kubelet").get("skipNodeRegistration")
 
     @property
     def discovery(self) -> bool:

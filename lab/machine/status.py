@@ -30,6 +30,8 @@ def _unmet(session: "Session") -> Iterator[tuple[str, str]]:
         yield "services", lacking
     if session.settings.is_control_plane and not (session.kubeapi and session.kubeapi.running):
         yield "staticPods", "kube-apiserver is not ready"
+    elif failed := [container.pod.name for container in session.containers if not container.running]:
+        yield "staticPods", ", ".join(f"kube-system/{name}-{session.hostname} not ready" for name in failed)
     if not session.kubelet.joined:
         yield "nodeReady", f'node "{session.hostname}" is not ready'
 

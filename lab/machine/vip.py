@@ -1,4 +1,8 @@
-"""The shared address of the control planes: the one that holds a leased key in etcd serves it."""
+"""The shared address of the control planes: the one that holds a leased key in etcd serves it.
+
+The holder keeps it while its API server is down, and steps down when its kubelet stops (Talos v1.13.9
+controllers/network/operator/vip.go).
+"""
 
 import asyncio
 import contextlib
@@ -13,6 +17,7 @@ if TYPE_CHECKING:
 
 _LEASE = 10  # real seconds, as etcd keeps real time; Talos's own is longer
 _BEAT = 0.5
+_QUEUE = 3  # beats
 
 
 class SharedAddress:
@@ -27,6 +32,7 @@ class SharedAddress:
         self._key = f"talos:v1:vip:election:{ip}"
         self._lease = ""
         self._stopped = False
+        self._yields = 0  # beats for which it leaves the address to others
 
     async def run(self) -> None:
         """Campaign, hold, lose, again; until stopped or cancelled."""
@@ -40,7 +46,7 @@ class SharedAddress:
 
     async def resign(self) -> None:
         """Give the address up so that another control plane has it at once."""
-        self._stopped = True
+        self.stop()
         await self._give_up()
 
     async def _give_up(self) -> None:
@@ -49,6 +55,13 @@ class SharedAddress:
         if lease and self._session.etcd:
             with contextlib.suppress(EtcdError):
                 await self._session.etcd.cluster().call("/v3/lease/revoke", {"ID": lease})
+
+    def step_down(self) -> None:
+        """Give the address up, and campaign again behind the other control planes."""
+        if self.held:
+            self._yields = _QUEUE
+            self.drop()
+            self._session.spawn(self._give_up())
 
     def stop(self) -> None:
         """Take no further part."""
@@ -65,7 +78,8 @@ class SharedAddress:
         etcd = self._session.etcd
         if etcd is None or not etcd.healthy:
             return self.drop()
-        if not self._kubeapi.running:
+        self._yields = max(self._yields - 1, 0)
+        if not self.held and (self._yields or not self._kubeapi.running):
             return await self._give_up()
         gateway = etcd.local()
         if self.held:

@@ -44,11 +44,23 @@ class MachineServiceBase(abc.ABC):
         pass
 
     @abc.abstractmethod
+    async def Containers(self, stream: 'grpclib.server.Stream[talosapi.gen.machine_pb2.ContainersRequest, talosapi.gen.machine_pb2.ContainersResponse]') -> None:
+        pass
+
+    @abc.abstractmethod
+    async def Logs(self, stream: 'grpclib.server.Stream[talosapi.gen.machine_pb2.LogsRequest, talosapi.gen.common_pb2.Data]') -> None:
+        pass
+
+    @abc.abstractmethod
     async def ApplyConfiguration(self, stream: 'grpclib.server.Stream[talosapi.gen.machine_pb2.ApplyConfigurationRequest, talosapi.gen.machine_pb2.ApplyConfigurationResponse]') -> None:
         pass
 
     @abc.abstractmethod
     async def Bootstrap(self, stream: 'grpclib.server.Stream[talosapi.gen.machine_pb2.BootstrapRequest, talosapi.gen.machine_pb2.BootstrapResponse]') -> None:
+        pass
+
+    @abc.abstractmethod
+    async def ServiceRestart(self, stream: 'grpclib.server.Stream[talosapi.gen.machine_pb2.ServiceRestartRequest, talosapi.gen.machine_pb2.ServiceRestartResponse]') -> None:
         pass
 
     @abc.abstractmethod
@@ -157,6 +169,18 @@ class MachineServiceBase(abc.ABC):
                 talosapi.gen.machine_pb2.ReadRequest,
                 talosapi.gen.common_pb2.Data,
             ),
+            '/machine.MachineService/Containers': grpclib.const.Handler(
+                self.Containers,
+                grpclib.const.Cardinality.UNARY_UNARY,
+                talosapi.gen.machine_pb2.ContainersRequest,
+                talosapi.gen.machine_pb2.ContainersResponse,
+            ),
+            '/machine.MachineService/Logs': grpclib.const.Handler(
+                self.Logs,
+                grpclib.const.Cardinality.UNARY_STREAM,
+                talosapi.gen.machine_pb2.LogsRequest,
+                talosapi.gen.common_pb2.Data,
+            ),
             '/machine.MachineService/ApplyConfiguration': grpclib.const.Handler(
                 self.ApplyConfiguration,
                 grpclib.const.Cardinality.UNARY_UNARY,
@@ -168,6 +192,12 @@ class MachineServiceBase(abc.ABC):
                 grpclib.const.Cardinality.UNARY_UNARY,
                 talosapi.gen.machine_pb2.BootstrapRequest,
                 talosapi.gen.machine_pb2.BootstrapResponse,
+            ),
+            '/machine.MachineService/ServiceRestart': grpclib.const.Handler(
+                self.ServiceRestart,
+                grpclib.const.Cardinality.UNARY_UNARY,
+                talosapi.gen.machine_pb2.ServiceRestartRequest,
+                talosapi.gen.machine_pb2.ServiceRestartResponse,
             ),
             '/machine.MachineService/Reboot': grpclib.const.Handler(
                 self.Reboot,
@@ -313,6 +343,18 @@ class MachineServiceStub:
             talosapi.gen.machine_pb2.ReadRequest,
             talosapi.gen.common_pb2.Data,
         )
+        self.Containers = grpclib.client.UnaryUnaryMethod(
+            channel,
+            '/machine.MachineService/Containers',
+            talosapi.gen.machine_pb2.ContainersRequest,
+            talosapi.gen.machine_pb2.ContainersResponse,
+        )
+        self.Logs = grpclib.client.UnaryStreamMethod(
+            channel,
+            '/machine.MachineService/Logs',
+            talosapi.gen.machine_pb2.LogsRequest,
+            talosapi.gen.common_pb2.Data,
+        )
         self.ApplyConfiguration = grpclib.client.UnaryUnaryMethod(
             channel,
             '/machine.MachineService/ApplyConfiguration',
@@ -324,6 +366,12 @@ class MachineServiceStub:
             '/machine.MachineService/Bootstrap',
             talosapi.gen.machine_pb2.BootstrapRequest,
             talosapi.gen.machine_pb2.BootstrapResponse,
+        )
+        self.ServiceRestart = grpclib.client.UnaryUnaryMethod(
+            channel,
+            '/machine.MachineService/ServiceRestart',
+            talosapi.gen.machine_pb2.ServiceRestartRequest,
+            talosapi.gen.machine_pb2.ServiceRestartResponse,
         )
         self.Reboot = grpclib.client.UnaryUnaryMethod(
             channel,

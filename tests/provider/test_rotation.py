@@ -208,7 +208,10 @@ async def test_all_are_rotated_and_runs_that_are_cut_short_go_on(cluster: Lab, c
         assert not await way.let_in(name, old, new)
         assert not await way.let_in(name, new, old)
     assert len(cluster.events("reboot")) == reboots
-    assert cluster.events("violation") == []
+    assert cluster.events("violation") == [], "one API server restarts at a time, and no kubelet is locked out"
+    assert len(cluster.events("apiserver-restart")) == 3 * 4, "three steps for the CA, and the token"
+    dropped = [line.split()[0] for line in way.said if "Kubernetes CA alone" in line]
+    assert dropped == ["w1", "cp1", "cp2", "cp3"]
     lines = len(way.said)
     await way.go()
     assert [line for line in way.said[lines:] if " new " in line] == []
@@ -217,9 +220,9 @@ async def test_all_are_rotated_and_runs_that_are_cut_short_go_on(cluster: Lab, c
 @pytest.mark.asyncio(loop_scope="module")
 async def test_a_rerun_changes_no_second_api_server_while_the_first_is_not_healthy(cluster: Lab) -> None:
     way = replace(Way.of(cluster), talos=(cluster.secrets.os,), tokens=())
+    await way.cut_short("accepts the new Kubernetes")
     cluster.faults.set("cp1", "clock-skew", seconds=30)
     try:
-        await way.cut_short("accepts the new Kubernetes")
         with pytest.raises(Refused, match="cp1"):
             await way.go(timeout=5)
     finally:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import gzip
+import json
 import ssl
 import tarfile
 from collections.abc import AsyncIterator, Callable
@@ -14,6 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import yaml
+from google.protobuf.json_format import ParseDict
 from grpclib.const import Handler, Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Server
@@ -21,10 +23,13 @@ from grpclib.server import Server
 from talosapi import Credentials, tls
 from talosapi.connection import NoDetails
 from talosapi.fleet import Ports
-from talosapi.gen import common_pb2, cosi_pb2, machine_pb2, resources_pb2
+from talosapi.gen import common_pb2, cosi_pb2, kubernetes_pb2, machine_pb2, resources_pb2
 from talosapi.gen.cosi_grpc import StateBase
 from talosapi.gen.machine_grpc import MachineServiceBase
 from tests.talosapi.pki import Authority, Pair
+
+_API_SERVER, _IMAGE = "kube-apiserver", "registry.k8s.io/kube-apiserver:v1.35.0"
+_POD = {"metadata": {"annotations": {"talos.dev/config-version": "1"}}, "spec": {"containers": [{"image": _IMAGE}]}}
 
 
 @dataclass
@@ -90,6 +95,14 @@ class _Machine(MachineServiceBase):
         await stream.send_message(
             machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=services)])
         )
+
+    async def Containers(self, stream: Any) -> None:
+        await stream.recv_message()
+        pod = f"kube-system/{_API_SERVER}-{self._machine.name}"
+        info = machine_pb2.ContainerInfo(
+            id=f"{pod}:{_API_SERVER}:0a1b", pod_id=pod, name=_API_SERVER, status="CONTAINER_RUNNING"
+        )
+        await stream.send_message(machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=[info])]))
 
     async def EtcdStatus(self, stream: Any) -> None:
         await stream.recv_message()
@@ -174,6 +187,18 @@ class _State(StateBase):
             cosi_pb2.GetResponse(resource=cosi_pb2.Resource(spec=cosi_pb2.Spec(proto_spec=spec.SerializeToString())))
         )
 
+    async def List(self, stream: Any) -> None:
+        """The only static pod is an API server that runs with its current configuration."""
+        kind = (await stream.recv_message()).type.partition(".")[0]
+        specs = {
+            "StaticPods": ParseDict({"pod": _POD}, kubernetes_pb2.StaticPodSpec()),
+            "APIServerConfigs": resources_pb2.APIServerConfigSpec(image=_IMAGE),
+        }
+        if kind in specs:
+            metadata = cosi_pb2.Metadata(id=_API_SERVER, version="1")
+            spec = cosi_pb2.Spec(proto_spec=specs[kind].SerializeToString())
+            await stream.send_message(cosi_pb2.ListResponse(resource=cosi_pb2.Resource(metadata=metadata, spec=spec)))
+
 
 _State.__abstractmethods__ = frozenset()
 
@@ -247,15 +272,30 @@ async def serve_talos(machine: FakeMachine, context: ssl.SSLContext, port: int =
 @asynccontextmanager
 async def serve_kubernetes(machine: FakeMachine, context: ssl.SSLContext, port: int = 0) -> AsyncIterator[int]:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.readuntil(b"\r\n\r\n")
-        body = b"[+]ping ok\n[-]etcd failed: reason withheld\n" if machine.readyz != 200 else b"ok"
-        writer.write(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (machine.readyz, len(body), body))
+        request = await reader.readuntil(b"\r\n\r\n")
+        status, body = (
+            machine.readyz,
+            b"[+]ping ok\n[-]etcd failed: reason withheld\n" if machine.readyz != 200 else b"ok",
+        )
+        if b"/pods?" in request:
+            status, body = 200, json.dumps({"items": [_mirror_pod(machine)]}).encode()
+        writer.write(b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
         await writer.drain()
         writer.close()
 
     server = await asyncio.start_server(answer, machine.address, port, ssl=context)
     async with server:
         yield server.sockets[0].getsockname()[1]
+
+
+def _mirror_pod(machine):
+    return {
+        "metadata": {**_POD["metadata"], "name": f"{_API_SERVER}-{machine.name}"},
+        "status": {
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "containerStatuses": [{"containerID": "containerd://0a1b2c"}],
+        },
+    }
 
 
 def server_context(authority: Authority | None, pair: Pair) -> ssl.SSLContext:

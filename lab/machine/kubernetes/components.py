@@ -34,16 +34,16 @@ class Components(ABC):
         self._ready = asyncio.Event()
         self._ends = self._stopping = False
         self._client: Client | None = None
-        self.runs: dict[str, str] = {}
-        """By component, what it was made from when it started."""
 
-    def made_from(self, name: str) -> str:
-        """Return what a component is made from: it starts anew when that changes. Here it never does."""
-        return ""
+    def made_from(self, name: str) -> object:
+        """Return what a component runs from: it restarts when that changes, and does not run while it is None."""
+        return name
 
-    def secrets_of(self, name: str) -> str:
-        """Return the secrets of a component that a configuration can change while it runs: it starts anew then."""
-        return ""
+    def started(self, name: str, made_from: object) -> None:  # noqa: B027 - optional
+        """Note that a component's process has started."""
+
+    def stopping(self, name: str) -> None:  # noqa: B027 - optional
+        """Note that a component is stopped to be replaced."""
 
     def program(self, name: str) -> Path | None:
         """Return the program of a component; None for the one that it began with."""
@@ -104,9 +104,7 @@ class Components(ABC):
     def close(self) -> None:
         """Cut everything at once, and forget who has asked: the authority may become another one."""
         self._ready.clear()
-        if self._client:
-            self._client.close()
-            self._client = None
+        self._forget_client()
         for child in self._children.values():
             child.cut()
         for ip in list(self._shared):
@@ -135,12 +133,15 @@ class Components(ABC):
         while not self._ends:
             if name != API_SERVER:
                 await self._ready.wait()
-            made_from = self.runs[name] = self.made_from(name)
-            secrets = self.secrets_of(name)
+            if (made_from := self.made_from(name)) is None:
+                await asyncio.sleep(_POLL)
+                continue
             await child.start(self.arguments(name), self.program(name))
-            while child.alive and (self.made_from(name), self.secrets_of(name)) == (made_from, secrets):
+            self.started(name, made_from)
+            while child.alive and self.made_from(name) == made_from:
                 await asyncio.sleep(_POLL)
             if child.alive:
+                self.stopping(name)
                 await self._stop(name)
             elif not self._ends:
                 await self._clock.sleep(durations.RETRY, at_least=1.0)
@@ -154,6 +155,12 @@ class Components(ABC):
         if name == API_SERVER:
             self._stopping = False
             self._ready.clear()
+            self._forget_client()
+
+    def _forget_client(self) -> None:
+        if self._client:
+            self._client.close()
+            self._client = None
 
     async def _watch(self) -> None:
         while True:

@@ -1,5 +1,7 @@
 """One Talos control plane's components."""
 
+import asyncio
+import contextlib
 import json
 import ssl
 from collections.abc import Callable, Iterable, Mapping
@@ -13,10 +15,12 @@ from lab.machine.kubernetes.endpoints import administrator
 from lab.machine.kubernetes.files import Files
 from lab.machine.kubernetes.held import hold_pods
 from lab.machine.kubernetes.making import Making
-from lab.machine.kubernetes_resources import image_of, version_of
+from lab.machine.pods import Container, Pod
 from lab.settings import chosen
 from lab.tools.kubernetes import built
+from talosapi import https, tls
 from talosapi.components import tag
+from talosapi.desired_pods import SECRETS_VERSION
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
@@ -27,6 +31,10 @@ _COMPONENTS: Mapping[str, Callable[["Session", Files], dict[str, str]]] = {
     "kube-controller-manager": arguments.controller_manager,
     "kube-scheduler": arguments.scheduler,
 }
+_PORTS = {"kube-controller-manager": 10257, "kube-scheduler": 10259}
+_PROBE = tls.insecure_context()
+_PROBE.set_alpn_protocols(["http/1.1"])
+_PROBE_TIMEOUT = 2.0  # real seconds
 _SECRETS = "/registry/secrets/"
 """Encrypted with a key of the machine secrets, which stay out of a lab; an API server that cannot read them is never
 ready."""
@@ -44,45 +52,61 @@ class ControlPlane(Components):
         super().__init__(session.address, session.machine.world.clock, children)
         self._session = session
         self._files = Files(directory / "kubernetes-pki")
+        self._secrets_version = ""
+        self._containers: dict[str, Container] = {}
         self._making = Making(session, self)
+
+    @property
+    def containers(self) -> dict[str, Container]:
+        """The newest container of each static pod."""
+        for name, container in self._containers.items():
+            container.running = self._children[name].alive
+            container.ready = self.running if name == API_SERVER else container.ready
+        return self._containers
 
     async def run(self) -> None:
         """Wait for etcd and the kubelet, as static pods do, then keep the components up until cancelled."""
         session = self._session
-        while not (session.etcd and session.etcd.healthy and session.kubelet.running):
-            await session.machine.world.clock.sleep(1.0, at_least=0.1)
+        await session.static_pods.start()
+        assert session.etcd  # noqa: S101 - it is healthy by now
         if session.machine.restored and not chosen("LAB_IMPORT"):
             session.machine.record("left-out", objects=await leave_out(session.etcd.local()))
         session.machine.restored = False
-        settings = session.settings
-        hosts = (session.hostname, session.address, settings.endpoint[0], *settings.api_sans, *settings.vips)
-        self._files.write(session, [host for host in dict.fromkeys(hosts) if host])
         await self.keep_up()
 
     def close(self) -> None:
         """Cut everything at once."""
         super().close()
         self._files.remove()
+        self._secrets_version = ""
 
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
         """Return those of a component, as the configuration has them now."""
-        if name == API_SERVER:
-            self._files.encrypt(self.secrets_of(name))
+        version = self._session.static_pods.polled[name].versions[SECRETS_VERSION]
+        if version != self._secrets_version:
+            self._write_files()
+            self._secrets_version = version
         return _COMPONENTS[name](self._session, self._files).items()
 
-    def made_from(self, name: str) -> str:
-        """Return the version of the machine's resource for a component, which changes with its configuration."""
-        return version_of(self._session, name)
+    def made_from(self, name: str) -> Pod | None:
+        """Return the static pod that the kubelet has for a component."""
+        return self._session.static_pods.polled.get(name)
 
-    def secrets_of(self, name: str) -> str:
-        """Return the keys of encryption at rest; other secrets are taken into use by a reboot here."""
-        encryption = self._session.settings.encryption if name == API_SERVER else {}
-        head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
-        return json.dumps({**head, **encryption}) if encryption else ""
+    def started(self, name: str, made_from: object) -> None:
+        """Note the component's new container."""
+        assert isinstance(made_from, Pod)  # noqa: S101 - it is from made_from
+        self._containers[name] = Container(made_from, log=self._children[name].output)
+
+    def stopping(self, name: str) -> None:
+        """Record the restart of an API server, and forget a component that is switched off."""
+        if name == API_SERVER:
+            self._session.machine.record("apiserver-restart")
+        if self.made_from(name) is None:
+            del self._containers[name]
 
     def program(self, name: str) -> Path | None:
-        """Return what runs the configured version; None where that is not built."""
-        folder = built(tag(image_of(self._session, name)))
+        """Return what runs the pod's version; None where that is not built."""
+        folder = built(tag(self._session.static_pods.polled[name].image))
         return folder / name if folder else None
 
     def administrator(self) -> ssl.SSLContext:
@@ -93,8 +117,25 @@ class ControlPlane(Components):
         """Make the objects of the manifests, also of a configuration that came later, and those of faults."""
         await self._making.look()
         await hold_pods(self._session.machine.world, self)
+        for name, container in list(self.containers.items()):
+            if name != API_SERVER and container.running and not container.ready:
+                container.ready = await self._passes_startup_probe(name)
         if not self.running:
             self._session.machine.record("apiserver-up")
+
+    async def _passes_startup_probe(self, name: str) -> bool:
+        with contextlib.suppress(OSError, TimeoutError, ValueError):
+            async with asyncio.timeout(_PROBE_TIMEOUT):
+                return (await https.ask(self.address, _PORTS[name], _PROBE, "/healthz")).status == 200
+        return False
+
+    def _write_files(self) -> None:
+        session, settings = self._session, self._session.settings
+        hosts = (session.hostname, session.address, settings.endpoint[0], *settings.api_sans, *settings.vips)
+        self._files.write(session, [host for host in dict.fromkeys(hosts) if host])
+        if settings.encryption:
+            head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
+            self._files.encrypt(json.dumps({**head, **settings.encryption}))
 
 
 async def leave_out(etcd: Gateway) -> int:

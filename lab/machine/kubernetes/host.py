@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Protocol
 from lab.machine.kubelet import node, servers
 from lab.machine.kubernetes.cloud_controller import UNINITIALIZED
 from lab.machine.kubernetes.control_plane import ControlPlane
-from lab.machine.kubernetes_resources import image_of
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
@@ -117,13 +116,8 @@ class TalosHost:
 
     def static_pods(self) -> Iterator[dict[str, Any]]:
         """Yield those of a control plane."""
-        plane = self._session.kubeapi
-        for app, version in plane.runs.items() if isinstance(plane, ControlPlane) else ():
-            labels = {"k8s-app": app, "tier": "control-plane"}
-            yield {
-                "metadata": {"name": app, "labels": labels, "annotations": {"talos.dev/config-version": version}},
-                "spec": {"containers": [{"name": app, "image": image_of(self._session, app)}]},
-            }
+        for container in self._session.containers:
+            yield container.pod.manifest | {"status": container.pod_status}
 
     async def mark(self) -> None:
         """Label the Node, on a machine that has the authority's key."""

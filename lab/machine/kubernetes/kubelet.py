@@ -17,7 +17,7 @@ from lab.clock import Clock
 from lab.machine import durations
 from lab.machine.kubernetes.cloud_controller import CloudController
 from lab.machine.kubernetes.host import Host
-from lab.machine.pki import Pair, client_context
+from lab.machine.pki import Pair, client_context, issued_by
 from lab.machine.web import Answer, Client
 
 _BEAT = 1.0  # real seconds between two looks: the API server keeps real time
@@ -28,6 +28,7 @@ _MERGE = {"content-type": "application/strategic-merge-patch+json"}
 _SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
 _REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+_SYSTEM_PODS = "/api/v1/namespaces/kube-system/pods"
 _ROLE = "node-role.kubernetes.io/"
 _ROOM = {"cpu": "4", "memory": "8Gi", "pods": "110"}
 _MIRROR = "kubernetes.io/config.mirror"
@@ -42,6 +43,7 @@ class PodlessKubelet:
         self.running = self.joined = False
         self._started = ""
         self._client: Client | None = None
+        self._pair: Pair | None = None
         self._headers: dict[str, str] = {}
         self._reported: dict[str, Any] = {}
         self._report_at = 0.0
@@ -52,10 +54,18 @@ class PodlessKubelet:
         """Whether it has joined and there is a network for pods."""
         return self.joined and (self._host.ready or self._has_network)
 
+    @property
+    def certificate(self) -> bytes:
+        """Its client certificate, which it keeps through restarts while its machine accepts the CA."""
+        return self._pair.crt if self._pair else b""
+
     async def run(self) -> None:
         """Start, join, and keep Node and pods up, until cancelled."""
         await self._clock.sleep(durations.KUBELET)
         self.running, self._started = True, f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+        if self._pair and not issued_by(self._pair.crt, self._host.authority):
+            self._pair = None
+        self._client, self._headers = self._pair and Client(client_context(self._host.authority, self._pair)), {}
         while True:
             if self._client is None:
                 await self._bootstrap()
@@ -76,7 +86,7 @@ class PodlessKubelet:
     def stop(self) -> None:
         """It runs no more, and asks for another certificate when it starts again."""
         self.cut()
-        self._client = None
+        self._pair = None
 
     async def _bootstrap(self) -> None:
         """Ask for a certificate with the bootstrap token; the controller manager approves and signs it."""
@@ -110,7 +120,8 @@ class PodlessKubelet:
             pem = key.private_bytes(
                 serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
             )
-            self._client = Client(client_context(authority, Pair(base64.b64decode(certificate), pem)))
+            self._pair = Pair(base64.b64decode(certificate), pem)
+            self._client = Client(client_context(authority, self._pair))
 
     async def _register(self) -> bool:
         """Make the Node if it is not there, and say how it is if that is new or due; false where nobody takes it."""
@@ -151,10 +162,10 @@ class PodlessKubelet:
                 await self._ask(path, "DELETE", {"gracePeriodSeconds": 0, "preconditions": {"uid": metadata["uid"]}})
                 continue
             self._has_network = self._has_network or _brings_network(pod)
-            if not _is_ready(pod):
+            if not _is_ready(pod) and _MIRROR not in (metadata.get("annotations") or {}):
                 await self._ask(f"{path}/status", "PATCH", {"status": _running(pod, self._host.address)}, _MERGE)
         if listed and listed.status == 200:
-            await self._mirror({pod["metadata"]["name"]: pod["metadata"].get("annotations") or {} for pod in pods})
+            await self._mirror({pod["metadata"]["name"]: pod for pod in pods})
         if self._controller:
             await self._controller.look(pods, self._ask, network=self.ready)
 
@@ -167,34 +178,39 @@ class PodlessKubelet:
             lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}}
             await self._ask(_LEASES, "POST", {**lease, "spec": spec})
 
-    async def _mirror(self, there: Mapping[str, Mapping[str, str]]) -> None:
-        """Show the static pods, which nobody can change through the API; ``there`` has the annotations of those."""
-        host, path = self._host, "/api/v1/namespaces/kube-system/pods"
-        missing = [
-            pod
-            for pod in host.static_pods()
-            if (shown := there.get(f"{pod['metadata']['name']}-{host.name}")) is None
-            or not pod["metadata"].get("annotations", {}).items() <= shown.items()
-        ]
-        found = await self._ask(f"/api/v1/nodes/{host.name}") if missing else None
+    async def _mirror(self, there: Mapping[str, dict[str, Any]]) -> None:
+        """Keep the mirror pods of the static pods up to date; ``there`` has the Node's pods by name."""
+        host = self._host
+        for pod in host.static_pods():
+            name = f"{pod['metadata']['name']}-{host.name}"
+            shown, annotations = there.get(name), pod["metadata"].get("annotations", {})
+            if shown is None or not annotations.items() <= (shown["metadata"].get("annotations") or {}).items():
+                if not await self._create_mirror(pod, name, replace=shown is not None):
+                    continue
+                shown = {}
+            status = _running(pod, host.address) | pod.get("status", {})
+            if _summary(shown) != _summary({"status": status}):
+                await self._ask(f"{_SYSTEM_PODS}/{name}/status", "PATCH", {"status": status}, _MERGE)
+
+    async def _create_mirror(self, pod: dict[str, Any], name: str, *, replace: bool) -> bool:
+        host = self._host
+        found = await self._ask(f"/api/v1/nodes/{host.name}")
         if not found or found.status != 200:
-            return
+            return False
         owner = {"apiVersion": "v1", "kind": "Node", "name": host.name, "uid": found.json()["metadata"]["uid"]}
-        for pod in missing:
-            metadata = pod["metadata"] | {
-                "name": f"{pod['metadata']['name']}-{host.name}",
-                "namespace": "kube-system",
-                "annotations": pod["metadata"].get("annotations", {}) | {_MIRROR: pod["metadata"]["name"]},
-                "ownerReferences": [owner | {"controller": True}],
-            }
-            tolerations = [{"operator": "Exists", "effect": "NoExecute"}]
-            spec = pod["spec"] | {"nodeName": host.name, "hostNetwork": True, "tolerations": tolerations}
-            new = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
-            name = metadata["name"]
-            if name in there:
-                await self._ask(f"{path}/{name}", "DELETE", {"gracePeriodSeconds": 0})
-            await self._ask(path, "POST", new)
-            await self._ask(f"{path}/{name}/status", "PATCH", {"status": _running(new, host.address)}, _MERGE)
+        metadata = pod["metadata"] | {
+            "name": name,
+            "namespace": "kube-system",
+            "annotations": pod["metadata"].get("annotations", {}) | {_MIRROR: pod["metadata"]["name"]},
+            "ownerReferences": [owner | {"controller": True}],
+        }
+        tolerations = [{"operator": "Exists", "effect": "NoExecute"}]
+        spec = pod["spec"] | {"nodeName": host.name, "hostNetwork": True, "tolerations": tolerations}
+        if replace:
+            await self._ask(f"{_SYSTEM_PODS}/{name}", "DELETE", {"gracePeriodSeconds": 0})
+        mirror = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+        made = await self._ask(_SYSTEM_PODS, "POST", mirror)
+        return made is not None and made.status == 201
 
     async def _ask(
         self, path: str, method: str = "GET", body: object = None, headers: dict[str, str] | None = None
@@ -212,6 +228,11 @@ def _is_ready(pod: dict[str, Any]) -> bool:
     status = pod.get("status", {})
     conditions = {each["type"]: each["status"] for each in status.get("conditions", ())}
     return status.get("phase") == "Running" and conditions.get("Ready") == "True"
+
+
+def _summary(pod: dict[str, Any]) -> tuple[bool, list[str | None]]:
+    """What can change in the status of a static pod: its readiness and its containers."""
+    return _is_ready(pod), [each.get("containerID") for each in pod.get("status", {}).get("containerStatuses", ())]
 
 
 def _brings_network(pod: dict[str, Any]) -> bool:

@@ -1,0 +1,73 @@
+"""The calls about processes: Containers, Logs and ServiceRestart.
+
+Sources: Talos v1.13.9 v1alpha1_server.go and internal/pkg/containers/cri/cri.go.
+"""
+
+from collections.abc import AsyncIterator, Iterator, Mapping
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from grpclib import GRPCError, Status
+
+from lab.machine.dispatch import Call, Implementation
+from lab.machine.pods import Container
+from talosapi.gen import common_pb2, machine_pb2
+
+if TYPE_CHECKING:
+    from lab.machine.session import Session
+
+_NAMESPACE = "k8s.io"
+
+
+async def containers(call: Call) -> machine_pb2.ContainersResponse:
+    """List the sandbox and the container of each static pod."""
+    if (call.request.namespace, call.request.driver) != (_NAMESPACE, common_pb2.CRI):
+        raise GRPCError(Status.UNIMPLEMENTED, "only the containers of Kubernetes are simulated")
+    found = [info for container in call.session.containers for info in _listed(call.session, container)]
+    return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=found)])
+
+
+async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
+    """Return the end of the log of the kubelet or of a static pod's container."""
+    request, session = call.request, call.session
+    now = datetime.now(UTC)
+    if request.id == "kubelet":
+        quoted = session.kubelet_service.error.replace('"', '\\"')
+        failed = f'E{now:%m%d %H:%M:%S.%f} 1 run.go:72] "command failed" err="failed to parse kubelet flag: {quoted}"'
+        lines = [failed] if quoted else []
+    elif request.namespace != _NAMESPACE:
+        raise GRPCError(Status.UNIMPLEMENTED, f"the log of {request.id} is not simulated")
+    elif container := next((each for each in session.containers if _path(session, each) == request.id), None):
+        lines = [f"{now:%Y-%m-%dT%H:%M:%S.%fZ} stderr F {line}" for line in container.log().splitlines()]
+    else:
+        raise GRPCError(Status.UNKNOWN, f'container "{request.id}" not found')
+    for line in lines if request.tail_lines < 0 else lines[max(len(lines) - request.tail_lines, 0) :]:
+        yield common_pb2.Data(bytes=f"{line}\n".encode())
+
+
+async def restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
+    """Restart the kubelet."""
+    if call.request.id != "kubelet":
+        raise GRPCError(Status.UNIMPLEMENTED, f"restarting {call.request.id} is not simulated")
+    call.session.kubelet_service.restart()
+    return machine_pb2.ServiceRestartResponse(messages=[machine_pb2.ServiceRestart(resp='Service "kubelet" restarted')])
+
+
+def _listed(session: "Session", container: Container) -> Iterator[machine_pb2.ContainerInfo]:
+    path = _path(session, container)
+    pod = path.partition(":")[0]
+    yield machine_pb2.ContainerInfo(namespace=_NAMESPACE, id=pod, pod_id=pod, name=pod, status="SANDBOX_READY")
+    status = "CONTAINER_RUNNING" if container.running else "CONTAINER_EXITED"
+    name, image = container.pod.name, container.pod.image
+    yield machine_pb2.ContainerInfo(namespace=_NAMESPACE, id=path, pod_id=pod, name=name, image=image, status=status)
+
+
+def _path(session: "Session", container: Container) -> str:
+    return f"kube-system/{container.pod.name}-{session.hostname}:{container.pod.name}:{container.id[:12]}"
+
+
+CONTAINERS: Mapping[str, Implementation] = {
+    "/machine.MachineService/Containers": containers,
+    "/machine.MachineService/Logs": logs,
+    "/machine.MachineService/ServiceRestart": restart_service,
+}

@@ -1,0 +1,14 @@
+"""The result of a health condition that does not hold."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Unmet:
+    """A condition that does not hold: what was observed, how to fix it, and what is waited for."""
+
+    seen: str
+    cure: str
+    waiting_for: str = ""
+    final: bool = False
+    """Waiting cannot help, because the configuration itself is at fault."""
