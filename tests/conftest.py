@@ -2,6 +2,7 @@
 
 import gc
 import os
+import sys
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -63,6 +64,9 @@ def pytest_configure(config: pytest.Config) -> None:
     # Some more memory for less time: Python's collector runs less often, and so does that of each engine that starts.
     gc.set_threshold(50_000)
     os.environ.setdefault("GOGC", "300")
+    # As in the Makefile: without cached bytecode, each of the many processes of a stack compiles every module again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    sys.dont_write_bytecode = False
 
 
 def pytest_collection_finish() -> None:
