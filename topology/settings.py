@@ -184,7 +184,10 @@ class Reset(Model):
         "STATE",
         "EPHEMERAL",
     )
-    """The system partitions that are wiped; without any the whole system disk, and nothing boots from it."""
+    """The system partitions that are wiped; without any the whole system disk, and nothing boots from it.
+
+    EPHEMERAL includes ETCD, CRI, KUBELET and LOG where a node has them as partitions.
+    """
     reboot: Flag = True
     """Whether it boots again; otherwise it is switched off."""
 
@@ -203,7 +206,10 @@ class Rollout(Model):
     reset: Reset = Reset()
     """How a machine is reset that leaves the cluster."""
     staged: Flag = False
-    """Whether Talos installs an upgrade while it boots, not while it runs; that takes two reboots."""
+    """Whether Talos installs an upgrade while it boots, not while it runs; that takes two reboots.
+
+    It has no effect from contract v1.14 on, where Talos cannot stage an upgrade.
+    """
     accept_quorum_loss: Flag = False
     """For two control planes by design: lets one of them go down, although etcd stops until it is back."""
     accept_unreadable_secrets: Flag = False
