@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from grpclib import GRPCError, Status
 
-from lab.machine import drain, releases, sequences
+from lab.machine import drain, releases, sequences, volumes
 from lab.machine.dispatch import Call, Implementation
 from lab.machine.gateway import EtcdError
 from lab.machine.session_ends import REBOOT, SHUTDOWN
@@ -14,9 +14,6 @@ from talosapi.gen import machine_pb2
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
-
-_EVER = ("META", "STATE", "EPHEMERAL")
-_DIRECTORIES = ("ETCD", "CRI", "KUBELET", "LOG")  # on EPHEMERAL unless a VolumeConfig gives them a disk of their own
 
 
 async def reset(call: Call) -> machine_pb2.ResetResponse:
@@ -56,11 +53,17 @@ async def _reset(session: "Session", request: machine_pb2.ResetRequest, labels: 
 
 
 def _check_labels(session: "Session", labels: frozenset[str]) -> None:
-    newer = releases.minor(session.entry.version) >= releases.VOLUMES
-    for label in sorted(labels - set(_EVER)):
-        if not newer or label not in _DIRECTORIES:
-            raise GRPCError(Status.UNKNOWN, f'failed to get volume status with label "{label}": not found')
-        if "EPHEMERAL" not in labels and not _has_disk(session, label):
+    """Source: Reset in v1alpha1_server.go of Talos v1.13.9 and v1.14.0-rc.1."""
+    locations = volumes.locations(session)
+    for label in sorted(labels):
+        if label not in locations:
+            why = f"resource VolumeStatuses.block.talos.dev(runtime/{label}@undefined) doesn't exist"
+            raise GRPCError(Status.UNKNOWN, f'failed to get volume status with label "{label}": {why}')
+        if locations[label]:
+            continue
+        if releases.minor(session.entry.version) < releases.VOLUMES:
+            raise GRPCError(Status.UNKNOWN, f'failed to reset: volume "{label}" is not located')
+        if "EPHEMERAL" not in labels:
             raise GRPCError(Status.UNKNOWN, f'volume "{label}" is a directory on EPHEMERAL: wipe that with it')
 
 
@@ -72,12 +75,8 @@ def _wipe(session: "Session", labels: frozenset[str]) -> None:
         disk.staged, disk.unproven = "", False
     if "EPHEMERAL" in labels:
         machine.lose_data()
-    if "ETCD" in labels or ("EPHEMERAL" in labels and not _has_disk(session, "ETCD")):
+    if "ETCD" in labels or ("EPHEMERAL" in labels and not volumes.locations(session)["ETCD"]):
         machine.lose_etcd()
-
-
-def _has_disk(session: "Session", label: str) -> bool:
-    return any(document.get("name") == label for document in session.settings.kind("VolumeConfig"))
 
 
 RESET: Mapping[str, Implementation] = {"/machine.MachineService/Reset": reset}

@@ -8,6 +8,7 @@ from lab.machine import status, wire
 from lab.machine.kubernetes_resources import KUBERNETES
 from lab.machine.resource import Item, Kind
 from lab.machine.service_resources import SERVICES
+from lab.machine.volumes import VOLUME_STATUS
 from lab.schematic import extensions_in
 from talosapi.gen import resources_pb2 as specs
 
@@ -158,6 +159,7 @@ KINDS: tuple[Kind, ...] = (
     Kind("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),
     Kind("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK),
     Kind("Members.cluster.talos.dev", "cluster", ("member",), _members, columns=_MEMBER),
+    VOLUME_STATUS,
     *SERVICES,
     *KUBERNETES,
 )
