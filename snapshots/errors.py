@@ -3,3 +3,7 @@
 
 class SnapshotError(Exception):
     """One sentence: what is wrong, and what to do about it."""
+
+
+class BrokenStreamError(SnapshotError):
+    """A member sent something other than a complete snapshot. Another member may succeed."""

@@ -9,7 +9,8 @@ from snapshots.errors import SnapshotError
 from talosapi import Client, Code, Credentials, TalosError, remains
 from talosapi.cluster import wait_cluster
 from talosapi.conditions import ETCD, Condition, Unmet, votes
-from talosapi.errors import may_be_heard
+from talosapi.errors import may_be_heard, redact
+from talosapi.etcd import failed_before_start
 from talosapi.fleet import Fleet, Machine
 from talosapi.remains import Remains, Seen
 from talosapi.waiting import Patience, label, until_met, wait
@@ -45,7 +46,7 @@ async def start(
             return None
 
         await until_met(machine, attempt, patience)
-    await wait([(machine, [ETCD, votes(())])], credentials, patience=patience)
+    await wait([(machine, [_RESTORED, ETCD, votes(())])], credentials, patience=patience)
 
 
 async def prove_lost(
@@ -78,8 +79,12 @@ async def empty(seen: Iterable[Seen], credentials: Credentials, *, patience: Pat
     async with patience.fleet(credentials) as fleet:
         for each in seen:
             if each.remains is Remains.HAS_DATA:
-                patience.report(f"{label(each.machine)}: wiping what it has of etcd; it reboots")
+                patience.report(f"{label(each.machine)}: wiping the EPHEMERAL partition (/var) and rebooting")
                 await _wipe(await fleet.client(each.machine))
+            elif each.remains is Remains.FAILED:  # a failed service does not join by itself
+                patience.report(f"{label(each.machine)}: rebooting to restart its failed etcd service")
+                with may_be_heard():
+                    await (await fleet.client(each.machine)).reboot()
     await wait([(each.machine, [WAITS]) for each in seen], credentials, patience=patience)
 
 
@@ -97,6 +102,19 @@ async def _waits(fleet: Fleet, machine: Machine) -> Unmet | None:
 
 
 WAITS = Condition("it to wait for its bootstrap", _waits)
+
+
+async def _restored(fleet: Fleet, machine: Machine) -> None:
+    """Raise SnapshotError if the restore has failed. Bootstrap returns OK before Talos reads the snapshot."""
+    service = (await (await fleet.client(machine)).services()).get("etcd")
+    if service and failed_before_start(service):
+        raise SnapshotError(
+            f"{label(machine)}: etcd did not start from the snapshot: {redact(service.message)}; check the free space"
+            " in /var, or use another snapshot, and run the same command again"
+        )
+
+
+_RESTORED = Condition("etcd to start from the snapshot", _restored)
 
 
 async def _wipe(client: Client) -> None:

@@ -13,7 +13,7 @@ from snapshots import keys
 from snapshots.database import Database
 from snapshots.errors import SnapshotError
 
-_PIECE = 64 * 1024  # bytes
+_PIECE = 256 * 1024  # bytes; each piece costs a switch between threads
 _AGE = b"age-encryption.org/v1\n"
 _CUT_OFF = "it cannot be decrypted to its end: it is cut off or damaged; take another snapshot"
 
@@ -33,12 +33,12 @@ async def seal(pieces: AsyncIterator[bytes], recipients: Iterable[str], into: Bi
         pass
     finally:
         await sealing
-    database.check()
+    database.check_stream()
     return database
 
 
 def _encrypt(reading: int, into: BinaryIO, recipients: list[pyrage.x25519.Recipient]) -> None:
-    with os.fdopen(reading, "rb") as pipe:
+    with os.fdopen(reading, "rb", buffering=_PIECE) as pipe:
         try:
             pyrage.encrypt_io(pipe, into, recipients)  # type: ignore[arg-type]  # any file will do
         except pyrage.EncryptError as error:
@@ -74,7 +74,7 @@ class Sealed:
         reading, writing = os.pipe()
         pouring = asyncio.create_task(asyncio.to_thread(self._pour_into, writing))
         try:
-            with os.fdopen(reading, "rb", buffering=0) as pipe:
+            with os.fdopen(reading, "rb") as pipe:  # buffered, so that a read returns a full piece
                 while piece := await asyncio.to_thread(pipe.read, _PIECE):
                     yield piece
         finally:

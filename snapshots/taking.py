@@ -1,16 +1,21 @@
 """A snapshot of a living cluster, from one of its members to the place where it is kept."""
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from snapshots.errors import SnapshotError
+from snapshots.errors import BrokenStreamError, SnapshotError
 from snapshots.places import Place
 from snapshots.sealing import seal
 from talosapi import Credentials, TalosError, etcd
 from talosapi.fleet import Fleet, Machine
-from talosapi.members import Etcd, View
+from talosapi.results import EtcdStatus
 from talosapi.waiting import Patience
+
+_PROMPT = 2.0
+"""Seconds after which the members that have answered go ahead of those that have not."""
 
 
 @dataclass(frozen=True)
@@ -43,25 +48,59 @@ async def take(
     SnapshotError; then there is nothing under the name.
     """
     name = name or f"{cluster}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.db.age"
-    failed = list[str]()
-    async with patience.fleet(credentials) as fleet:
-        for voter in await _voters(fleet, planes):
+    failed, unhealthy = list[str](), list[str]()
+    async with patience.fleet(credentials) as fleet, aclosing(_voters(fleet, planes, unhealthy)) as voters:
+        async for voter in voters:
             client = await fleet.client(voter)
             try:
                 with place.writing(name) as file:
                     database = await seal(client.etcd_snapshot(), recipients, file)
             except TalosError as error:
                 failed.append(str(error))
-                continue
-            return Taken(place.named(name), voter.name, database.size, database.sha256)
-    raise SnapshotError("\n".join(["no member of etcd gave a whole snapshot", *failed]))
+            except BrokenStreamError as error:
+                failed.append(f"{voter.name}: {error}")
+            else:
+                return Taken(place.named(name), voter.name, database.size, database.sha256)
+            patience.report(f"snapshot failed: {failed[-1]}")
+    if not failed:
+        raise SnapshotError("\n".join(["no member of etcd that votes is well, so there is no snapshot", *unhealthy]))
+    raise SnapshotError("\n".join(["no member of etcd gave a whole snapshot", *failed, *unhealthy]))
 
 
-async def _voters(fleet: Fleet, planes: Sequence[Machine]) -> list[View]:
-    """Return the control planes whose members vote and are well, the leader last: it has the most to do."""
-    views = await etcd.views(fleet, planes)
-    found = [seat.view for seat in Etcd.of(views).voters if seat.view and seat.view.in_file and seat.up]
-    if not found:
-        said = [f"{view.name}: {view.said}" for view in views if view.said]
-        raise SnapshotError("\n".join(["no member of etcd that votes is well, so there is no snapshot", *said]))
-    return sorted(found, key=lambda view: view.leads)
+async def _voters(fleet: Fleet, planes: Sequence[Machine], unhealthy: list[str]) -> AsyncGenerator[Machine]:
+    """Yield the healthy voters, and add a line to ``unhealthy`` for each other control plane.
+
+    Followers that answer promptly come first, so that a machine that is off delays nothing. The leader comes last.
+    """
+    probes = {asyncio.create_task(_probe(fleet, plane)): plane for plane in etcd.reachable(fleet, planes)}
+    leaders = []
+    try:
+        if probes:
+            await asyncio.wait(probes, timeout=_PROMPT)
+        for probe in sorted(probes, key=lambda probe: not probe.done()):
+            status = await probe
+            if isinstance(status, str):
+                unhealthy.append(status)
+            elif status.leader == status.member_id:
+                leaders.append(probes[probe])
+            else:
+                yield probes[probe]
+        for leader in leaders:
+            yield leader
+    finally:
+        for probe in probes:
+            probe.cancel()
+        await asyncio.gather(*probes, return_exceptions=True)
+
+
+async def _probe(fleet: Fleet, plane: Machine) -> EtcdStatus | str:
+    """Return the status of a healthy voter, or why it is none. The role os:etcd:backup may make these calls."""
+    client = await fleet.client(plane)
+    try:
+        status = await client.etcd_status()
+        if problem := etcd.member_problem(status):
+            return f"{plane.name}: {problem}"
+        await client.etcd_members(local=True)  # a linearizable read: the member has caught up with a quorum
+    except TalosError as error:
+        return str(error)
+    return status

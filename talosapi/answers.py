@@ -5,6 +5,7 @@ import io
 import tarfile
 import zlib
 from collections.abc import Callable, Iterable, Mapping
+from ipaddress import ip_address
 from typing import Any
 
 import yaml
@@ -86,6 +87,17 @@ def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[results.C
 
 def _seconds(time: Timestamp) -> float:
     return time.seconds + time.nanos / 1e9
+
+
+def cluster_member(spec: bytes) -> results.ClusterMember | None:
+    """Return a node from the spec of a discovery Member resource, or None if the spec cannot be read."""
+    try:
+        member = resources_pb2.MemberSpec.FromString(spec)
+        addresses = tuple(str(ip_address(address.ip)) for address in member.addresses)
+    except (DecodeError, ValueError):
+        return None
+    is_control_plane = member.machine_type in {resources_pb2.INIT, resources_pb2.CONTROL_PLANE}
+    return results.ClusterMember(member.hostname, addresses, is_control_plane)
 
 
 def etcd_member(message: machine_pb2.EtcdMember) -> results.EtcdMember:

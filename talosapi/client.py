@@ -1,5 +1,6 @@
 """The calls this project makes of one machine, with typed answers."""
 
+import asyncio
 import contextlib
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -24,6 +25,7 @@ from talosapi.gen.storage_grpc import StorageServiceStub
 from talosapi.results import (
     Applied,
     ApplyMode,
+    ClusterMember,
     Container,
     Disk,
     EtcdAlarm,
@@ -46,6 +48,8 @@ _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=com
 """Where talosctl keeps installer images too."""
 _KUBERNETES_NAMESPACE = "k8s.io"
 _CUT = frozenset({Code.UNAVAILABLE})
+_ETCD_PROMPT = 0.5
+"""Seconds after which an unanswered etcd call is a reason to check whether etcd runs."""
 T = TypeVar("T")
 
 
@@ -318,22 +322,28 @@ class Client:
             raise self._connection.error(Code.INTERNAL, "its kubeconfig is not an archive with a file kubeconfig")
         return text
 
+    async def cluster_members(self) -> tuple[ClusterMember, ...]:
+        """List the nodes that cluster discovery knows; there are none if it is disabled."""
+        listed = await self._list(cosi_pb2.ListRequest(namespace="cluster", type="Members.cluster.talos.dev"))
+        return tuple(self._readable(answers.cluster_member(item.spec.proto_spec), "a member") for item in listed)
+
     async def etcd_members(self, *, local: bool = False) -> tuple[EtcdMember, ...]:
         """Ask a control plane for etcd's members; ``local`` asks its own member alone."""
         request = machine_pb2.EtcdMemberListRequest(query_local=local)
-        response = await self._ask(self._machine.EtcdMemberList, request)
+        call = self._ask(self._machine.EtcdMemberList, request)
+        response = await (self._if_etcd_runs(call) if local else call)
         return tuple(answers.etcd_member(member) for member in self._connection.single(response.messages).members)
 
     async def etcd_status(self) -> EtcdStatus:
         """Ask a control plane's own member how it is."""
-        response = await self._ask(self._machine.EtcdStatus, Empty())
+        response = await self._if_etcd_runs(self._ask(self._machine.EtcdStatus, Empty()))
         return answers.etcd_status(self._connection.single(response.messages).member_status)
 
     async def forfeit_leadership(self) -> None:
         """Let another member lead etcd, where this one does."""
-        response = await self._connection.call(
-            self._machine.EtcdForfeitLeadership, [machine_pb2.EtcdForfeitLeadershipRequest()], self._timeout
-        )
+        request = machine_pb2.EtcdForfeitLeadershipRequest()
+        call = self._connection.call(self._machine.EtcdForfeitLeadership, [request], self._timeout)
+        response = await self._if_etcd_runs(call)
         self._connection.single(response.messages)
 
     async def remove_member(self, member: int) -> None:
@@ -345,8 +355,9 @@ class Client:
     async def etcd_snapshot(self, *, timeout: float = 60.0) -> AsyncIterator[bytes]:
         """Stream a snapshot of etcd, which holds every secret of the cluster."""
         request = machine_pb2.EtcdSnapshotRequest()
-        async for chunk in self._connection.stream(self._machine.EtcdSnapshot, request, timeout):
-            yield chunk.bytes
+        async with contextlib.aclosing(self._connection.download(self._machine.EtcdSnapshot, request, timeout)) as data:
+            async for batch in data:
+                yield batch
 
     async def etcd_recover(self, snapshot: AsyncIterator[bytes], *, timeout: float = 600.0) -> None:
         """Give a control plane a snapshot to start etcd from; FAILED_PRECONDITION where it has no disk for it yet."""
@@ -361,13 +372,39 @@ class Client:
 
     async def etcd_alarms(self) -> tuple[EtcdAlarm, ...]:
         """Ask a control plane which alarms are raised, of all members."""
-        response = await self._ask(self._machine.EtcdAlarmList, Empty())
+        response = await self._if_etcd_runs(self._ask(self._machine.EtcdAlarmList, Empty()))
         return answers.etcd_alarms(self._connection.single(response.messages).member_alarms)
 
     async def etcd_disarm(self) -> None:
         """End all alarms."""
         response = await self._connection.call(self._machine.EtcdAlarmDisarm, [Empty()], self._timeout)
         self._connection.single(response.messages)
+
+    async def _if_etcd_runs(self, call: Awaitable[T]) -> T:
+        """Await a call to the machine's own etcd member; raise FAILED_PRECONDITION early if etcd is not running.
+
+        Talos holds such a call until its deadline. The service list is queried only when the answer is late, and only
+        helps a role that may read it.
+        """
+        answer = asyncio.ensure_future(call)
+        tasks: list[asyncio.Future[Any]] = [answer]
+        try:
+            await asyncio.wait(tasks, timeout=_ETCD_PROMPT)
+            if not answer.done():
+                listed = asyncio.ensure_future(self.services())
+                tasks.append(listed)
+                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                etcd = None if answer.done() or listed.exception() else listed.result().get("etcd")
+                if etcd and etcd.state != "Running":
+                    cure = f"`talosctl -n {self._relay_to or self.address} service etcd` says why it is not running"
+                    raise self._connection.error(
+                        Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", cure=cure
+                    )
+            return await answer
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _ask(self, method: ServiceMethod[Request, Answer], request: Request) -> Answer:
         return await self._repeated(lambda: self._connection.call(method, [request], self._timeout))

@@ -5,16 +5,18 @@ import ssl
 from collections.abc import AsyncGenerator, AsyncIterable, Awaitable, Callable, Sequence
 from typing import Protocol, TypeVar
 
-from google.protobuf.message import Message
-from grpclib.client import Channel, ServiceMethod, Stream
+from google.protobuf.message import DecodeError, Message
+from grpclib.client import ServiceMethod, Stream
 from grpclib.const import Status
 from grpclib.encoding.base import StatusDetailsCodecBase
 from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
 from h2.exceptions import H2Error
 
 from talosapi import ways
+from talosapi.channel import BodyReader, Channel
 from talosapi.errors import Code, TalosError
-from talosapi.gen.common_pb2 import Metadata
+from talosapi.framing import FramingError, MessageSplitter
+from talosapi.gen.common_pb2 import Data, Metadata
 
 T = TypeVar("T")
 Request = TypeVar("Request", bound=Message)
@@ -22,6 +24,10 @@ Answer = TypeVar("Answer", bound=Message)
 _GRACE = 0.5  # seconds: the machine is told so much more than is waited here, so that one deadline is always the first
 
 _SHUT = "see whether the way to it is open: platform.talosApi in the stack file"
+_OFF = "check that the machine is powered on and has this address, and that no firewall drops the port"
+_HANGS = "the machine accepts connections but does not answer: check its console, and reboot it if it hangs"
+_STOPPED = "the machine stopped answering on an open connection: check that it is still powered on, and its console"
+_ETCD_WAITS = "Talos holds this call while etcd is not running or has no quorum: see `talosctl service etcd`"
 _CLOCKS = "compare the machine's clock with the one here"
 _WRONG_NAME = "see that this is its address, or name the address in machine.certSANs"
 _ANOTHER_CLUSTER = "it is in maintenance mode or belongs to another cluster: look at its console"
@@ -87,7 +93,7 @@ class Connection:
                 await _send(stream, requests)
                 return await stream.recv_message()
 
-        return self._some(await self._guarded(exchange, timeout))
+        return self._some(await self._guarded(exchange, timeout, method.name))
 
     async def upload(
         self, method: ServiceMethod[Request, Answer], requests: AsyncIterable[Request], timeout: float
@@ -113,6 +119,26 @@ class Connection:
                 yield answer
             await self._guarded(stream.recv_trailing_metadata, timeout)
 
+    async def download(
+        self, method: ServiceMethod[Request, Data], request: Request, timeout: float
+    ) -> AsyncGenerator[bytes]:
+        """Stream a large file in batches of many messages; the deadline is for each batch. Raises TalosError."""
+        async with method.open(metadata=self._metadata) as stream:
+
+            async def start() -> None:
+                await _send(stream, [request])
+                await stream.recv_initial_metadata()
+
+            await self._guarded(start, timeout, method.name)
+            body, splitter = BodyReader(stream), MessageSplitter()
+            try:
+                while batch := await self._guarded(body.read, timeout):
+                    yield b"".join([Data.FromString(message).bytes for message in splitter.feed(batch)])
+                await self._guarded(stream.recv_trailing_metadata, timeout)
+                splitter.finish()
+            except (FramingError, DecodeError) as error:
+                raise self.error(Code.INTERNAL, f"its answer cannot be read: {error}") from None
+
     def single(self, parts: Sequence[PartT]) -> PartT:
         """Return the part of the one machine that was asked; raises the TalosError a relaying machine put in it."""
         if not parts:
@@ -131,17 +157,33 @@ class Connection:
             raise self.error(Code.INTERNAL, "it ended the call without an answer")
         return answer
 
-    async def _guarded(self, exchange: Callable[[], Awaitable[T]], timeout: float) -> T:
+    async def _guarded(self, exchange: Callable[[], Awaitable[T]], timeout: float, method: str = "") -> T:
+        accepted = self.channel.accepted
         # In a task of its own: grpclib wakes a waiting call by cancelling the task it runs in, and that would count
         # as a cancellation of the caller.
         task: asyncio.Task[T] = asyncio.create_task(_run(exchange))
         try:
             async with asyncio.timeout(timeout):
                 return await task
+        except TimeoutError:
+            silence = self._timed_out(timeout, method, was_accepted=self.channel.accepted > accepted)
+            self.close()  # a machine that was switched off leaves a connection that looks alive
+            raise silence from None
         except (TalosError, GRPCError, OSError, StreamTerminatedError, ProtocolError, H2Error) as error:
-            raise self._translate(error, timeout) from None
+            raise self._translate(error) from None
 
-    def _translate(self, error: Exception, timeout: float) -> TalosError:
+    def _timed_out(self, timeout: float, method: str, *, was_accepted: bool) -> TalosError:
+        """Describe a timeout by how far the call got; ``was_accepted`` means that it opened a TCP connection."""
+        connected, within = self.channel.is_connected, f"{self._where} within {timeout:g} s"
+        if not (connected or was_accepted):
+            return self.error(Code.DEADLINE_EXCEEDED, f"no connection to {within}", cure=self._silent_cure or _OFF)
+        if connected and "/Etcd" in method:
+            cure = _ETCD_WAITS if was_accepted else f"{_ETCD_WAITS}, and that the machine is still powered on"
+            return self.error(Code.DEADLINE_EXCEEDED, f"no answer from etcd through {within}", cure=cure)
+        cure = self._silent_cure or (_HANGS if was_accepted else _STOPPED)
+        return self.error(Code.DEADLINE_EXCEEDED, f"no answer from {within}", cure=cure)
+
+    def _translate(self, error: Exception) -> TalosError:
         match error:
             case TalosError():
                 return error
@@ -155,10 +197,6 @@ class Connection:
             case ssl.SSLError():
                 reason = (error.reason or "handshake failed").lower().replace("_", " ")
                 return self.error(Code.UNAUTHENTICATED, f"TLS with {self._where} failed: {reason}")
-            case TimeoutError():
-                self.close()  # a machine that was switched off leaves a connection that looks alive
-                message = f"no answer from {self._where} within {timeout:g} s"
-                return self.error(Code.DEADLINE_EXCEEDED, message, cure=self._silent_cure)
             case OSError():
                 reason = (error.strerror or str(error) or type(error).__name__).lower()
                 refused = isinstance(error, ConnectionRefusedError)

@@ -21,7 +21,7 @@ _LONGEST = 600
 
 _CURES = {
     Code.UNAVAILABLE: "check on its console that it is on and has this address, and that the port is open from here",
-    Code.DEADLINE_EXCEEDED: "it accepts connections but does not answer: look at its console, reboot it if it hangs",
+    Code.DEADLINE_EXCEEDED: "check that the machine is powered on and reachable, and its console",
     Code.UNAUTHENTICATED: "use the credentials of its cluster; a machine in maintenance mode takes none",
     Code.PERMISSION_DENIED: "use credentials with the role os:admin",
     Code.UNIMPLEMENTED: "the machine runs a Talos version without this call, or is in maintenance mode",

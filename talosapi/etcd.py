@@ -81,13 +81,18 @@ async def _look_for_etcd(fleet: Fleet, plane: Machine, patience: Patience) -> Ma
     return plane if found else None
 
 
+def reachable(fleet: Fleet, planes: Sequence[Machine]) -> list[Machine]:
+    """Return the control planes that the client pool has credentials for."""
+    return [plane for plane in planes if has_talos(plane) or fleet.opens_kubeadm]
+
+
 async def views(fleet: Fleet, planes: Sequence[Machine]) -> list[View]:
     """Ask every control plane of the stack file, and every member that is none of them.
 
     A control plane that leaves counts for as long as it is a member: then it has gone, as it was to. Where those of
     kubeadm's cannot be asked any more, all of them have.
     """
-    planes = [plane for plane in planes if has_talos(plane) or fleet.opens_kubeadm]
+    planes = reachable(fleet, planes)
     found = list(await asyncio.gather(*(_view(fleet, plane) for plane in planes)))
     if seats := Etcd.of(found).seats:
         members = [seat.view for seat in seats]

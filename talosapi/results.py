@@ -99,6 +99,15 @@ class Service:
 
 
 @dataclass(frozen=True)
+class ClusterMember:
+    """A node that cluster discovery knows."""
+
+    hostname: str
+    addresses: tuple[str, ...]
+    is_control_plane: bool
+
+
+@dataclass(frozen=True)
 class EtcdMember:
     """A member as the member list has it. A learner does not vote."""
 

@@ -2,7 +2,7 @@
 
 import argparse
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from cli import audit
@@ -27,9 +27,12 @@ First the snapshot is decrypted and checked, and every control plane is asked: w
 machine does not say, nothing is touched. A machine that is gone for good, and will never come back with its data, is
 named with --lost.
 
-Then what is left of etcd is wiped from all control planes (EPHEMERAL; they reboot and keep their configuration). When
-all of them wait, the snapshot goes to one, etcd starts there, and the others join by themselves. Everything that was
-written since the snapshot is gone. After a kill, the same command goes on."""
+Then every control plane that has etcd data is reset, all at once: its whole EPHEMERAL partition is erased, and it
+reboots with its configuration. That partition is /var, so local volumes on the control planes (hostPath, local-path,
+Longhorn's default directory) are erased too, and no etcd snapshot contains them. Copy them elsewhere first.
+
+When all control planes wait, the snapshot goes to one, etcd starts there, and the others join by themselves. Everything
+that was written since the snapshot is gone. After a kill, the same command goes on."""
 _EPILOG = """examples:
   talos-stacks etcd restore backups/prod-20261201T120000Z.db.age --stack prod
   talos-stacks etcd restore s3://backups/prod/prod-20261201T120000Z.db.age --stack prod --lost cp-02 --lost cp-03
@@ -114,7 +117,26 @@ def _confirm(options: argparse.Namespace, found: Living, seen: Sequence[Seen], d
         )
     lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}", *map(str, seen)]
     lines.append("all of them lose what they have of etcd, and get what is in the snapshot")
+    lines += _warnings(found, seen)
     confirm(options, "\n".join(lines), found.topology.name)
+
+
+def _warnings(found: Living, seen: Sequence[Seen]) -> Iterator[str]:
+    """Yield what else the restore erases, and what it cannot check."""
+    if wiped := [state.machine.name for state in seen if state.remains is Remains.HAS_DATA]:
+        yield (
+            f"all of /var (the EPHEMERAL partition) is erased on {', '.join(wiped)}, including local volumes such as"
+            " hostPath, local-path and Longhorn's default directory; the snapshot does not contain them"
+        )
+        if found.topology.allow_scheduling_on_control_planes:
+            yield (
+                "WARNING: these control planes run workloads, and all replicas of a volume on them are erased together;"
+                " save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
+            )
+    yield (
+        f"etcd cannot list its members without a leader. Cluster discovery, if enabled, shows no control plane outside"
+        f" {found.stack.path.name}; if there is one, it keeps its old data, so turn it off first"
+    )
 
 
 class _Note:

@@ -61,9 +61,9 @@ class Commands:
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
 
-    async def reader(self) -> Path:
-        """A talosconfig of an os:reader."""
-        client = client_certificate(self.lab.secrets.os, "os:reader")
+    async def reader(self, role: str = "os:reader") -> Path:
+        """A talosconfig of an os:reader, or of another role."""
+        client = client_certificate(self.lab.secrets.os, role)
         path = self.folder / "reader.yaml"
         path.write_text(talosconfig("reader", self.lab.secrets.os.crt, client))
         return path

@@ -39,6 +39,14 @@ async def test_a_snapshot_is_encrypted_where_the_stack_file_says(commands: Comma
         assert b"nobody may read" in b"".join([piece async for piece in sealed.pieces()])
 
 
+@pytest.mark.parametrize(
+    ("role", "command"), [("os:etcd:backup", "snapshot"), ("os:reader", "status"), ("os:operator", "defragment")]
+)
+async def test_documented_role_is_enough(commands, role, command):
+    code, out, err = await commands.run("etcd", command, "--talosconfig", str(await commands.reader(role)))
+    assert code == 0, out + err
+
+
 async def test_a_file_named_on_the_command_line_is_replaced_as_a_whole(commands: Commands) -> None:
     target = commands.folder / "mine.db.age"
     target.write_bytes(b"old")
@@ -187,9 +195,27 @@ async def test_a_living_quorum_a_wrong_file_and_a_wrong_key_are_refused(
     code, _, err = await commands.run("etcd", "restore", str(good), "--yes")
     assert code == 1 and "not proven" in err and "cp2: no connection" in err and "cp3: no connection" in err
     assert len(commands.lab.journal.events("reset")) == since
+    await status_reports_lost_quorum(commands)
+    del commands.cluster["nodes"][1:3]
+    code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp2", "--yes")
+    assert code == 1 and "cp3: no connection" in err and "cp2" not in err, "discovery knows those outside the file"
     for name in ("cp2", "cp3"):
         await commands.lab.named(name).power_on()
         await until(lambda: healthy(commands.lab, name), f"{name} is back")  # noqa: B023
+
+
+async def status_reports_lost_quorum(commands):
+    """cp2 and cp3 are off."""
+    advice = "quorum is lost: etcd on cp1 has no leader; bring back etcd on cp2, cp3; "
+    found = await commands.json("etcd", "status", code=2)
+    assert [(row["member"], row["role"], bool(row["raftIndex"])) for row in found["members"]] == [
+        ("cp1", "voter", True),
+        ("cp2", None, False),
+        ("cp3", None, False),
+    ]
+    assert found["findings"][0].startswith(advice) and "restore SNAPSHOT --lost cp2 --lost cp3" in found["findings"][0]
+    code, out, _ = await commands.run("status", "--talosconfig", str(await commands.reader()))
+    assert code == 2 and "; etcd has lost quorum;" in out and f"etcd: {advice}" in out
 
 
 async def leaderless(lab: Lab, name: str) -> bool:
@@ -213,6 +239,7 @@ async def test_a_lost_majority_is_restored_after_a_kill_too_and_has_every_key(
 
     code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3")
     assert code == 1 and "all of them lose what they have of etcd" in err and "confirm it with --yes" in err
+    assert "all of /var (the EPHEMERAL partition) is erased on cp1" in err and "run workloads" not in err
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr("cli.etcd.restore._Note.write", killed)

@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import tracemalloc
 from collections.abc import AsyncIterator
 
 import pytest
@@ -40,6 +41,28 @@ async def test_a_snapshot_comes_out_as_it_went_in(size: int) -> None:
     assert found.check().sha256 == database.sha256 == data[-32:].hex()
     assert await opened(found) == data
     assert await opened(found) == data
+
+
+async def test_decrypted_pieces_are_large_and_few():
+    file = Sealed(await sealed(), IDENTITY)
+    file.check()
+    sizes = [len(piece) async for piece in file.pieces()]
+    assert sum(sizes) == len(SNAPSHOT) and set(sizes[:-1]) == {256 * 1024}
+
+
+async def test_memory_does_not_grow_with_the_snapshot(tmp_path):
+    data = snapshot(4096)
+    with (tmp_path / "snapshot.age").open("w+b") as file:
+        tracemalloc.start()
+        try:
+            await seal(pieces(data, 256 * 1024), [RECIPIENT], file)
+            stored = Sealed(file, IDENTITY)
+            stored.check()
+            size = sum([len(piece) async for piece in stored.pieces()])
+            peak = tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+    assert size == len(data) and peak < len(data) / 4
 
 
 async def test_each_of_several_keys_reads_it() -> None:

@@ -51,6 +51,7 @@ class FakeMachine:
     services: dict[str, tuple[str, bool]] = field(
         default_factory=lambda: {"etcd": ("Running", True), "kubelet": ("Running", True)}
     )
+    service_message: str = "so it says"
     readyz: int = 200
     synced: bool = True
     etcd_data: bool = False
@@ -88,7 +89,9 @@ class _Machine(MachineServiceBase):
         await stream.recv_message()
         services = [
             machine_pb2.ServiceInfo(
-                id=name, state=state, health=machine_pb2.ServiceHealth(healthy=healthy, last_message="so it says")
+                id=name,
+                state=state,
+                health=machine_pb2.ServiceHealth(healthy=healthy, last_message=self._machine.service_message),
             )
             for name, (state, healthy) in self._machine.services.items()
         ]
@@ -107,7 +110,8 @@ class _Machine(MachineServiceBase):
     async def EtcdStatus(self, stream: Any) -> None:
         await stream.recv_message()
         leader = next((id for id, (_, learner) in self._machine.etcd.members.items() if not learner), 0)
-        status = machine_pb2.EtcdMemberStatus(member_id=self._machine.member_id, leader=leader)
+        _, is_learner = self._machine.etcd.members.get(self._machine.member_id, ("", False))
+        status = machine_pb2.EtcdMemberStatus(member_id=self._machine.member_id, leader=leader, is_learner=is_learner)
         await stream.send_message(
             machine_pb2.EtcdStatusResponse(messages=[machine_pb2.EtcdStatus(member_status=status)])
         )
@@ -160,8 +164,8 @@ class _Machine(MachineServiceBase):
     async def EtcdSnapshot(self, stream: Any) -> None:
         await stream.recv_message()
         snapshot = self._machine.snapshot
-        for start in range(0, len(snapshot), 4096):
-            await stream.send_message(common_pb2.Data(bytes=snapshot[start : start + 4096]))
+        for start in range(0, len(snapshot), 1024):
+            await stream.send_message(common_pb2.Data(bytes=snapshot[start : start + 1024]))
         if not snapshot:
             await stream.send_message(common_pb2.Data(bytes=b"first"))
             raise GRPCError(Status.UNAVAILABLE, "etcd stopped")

@@ -109,8 +109,9 @@ async def test_a_refused_connection_says_where_to_look() -> None:
 
 
 async def test_a_call_that_hangs_ends_at_its_deadline_and_the_next_one_connects_anew() -> None:
-    async with machines.cluster(1) as cluster, client(cluster, timeout=0.1) as machine:
-        forever = asyncio.Event()
+    async with machines.cluster(1) as cluster, client(cluster, timeout=60.0) as machine:
+        await machine.version()
+        forever, machine._timeout = asyncio.Event(), 0.1
         cluster.machines[0].before = lambda call: forever.wait()
         with pytest.raises(TalosError, match=r"no answer from 127\.7\.0\.1:\d+ within 0.1 s") as caught:
             await machine.version()
