@@ -124,6 +124,7 @@ linters: setup
 bench: setup tools ## measure previews, bring-ups, an upgrade and status of up to 200 nodes; takes twenty minutes
 	@$(BIN)/python -m bench
 	@$(BIN)/python -m bench.day_two
+	@$(BIN)/python -m bench.snapshot --output docs/benchmarks.md
 	@$(BIN)/python -m bench.render --write
 
 .PHONY: golden

@@ -4,6 +4,8 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from bench.sections import replace_section
+
 if TYPE_CHECKING:
     from bench.day_two import Look, Upgrade
 
@@ -14,12 +16,8 @@ QUIET = 1.5
 
 def write(upgrade: "Upgrade", look: "Look", document: Path) -> str:
     """Put the figures where they were, or at the end; return them."""
-    text = document.read_text(encoding="utf-8") if document.exists() else "# Benchmarks\n"
-    before, found, rest = text.partition(BEGIN)
-    after = rest.partition(END)[2] if found else "\n"
     told = section(upgrade, look, os.getloadavg()[1], os.cpu_count() or 1)
-    head = before if found else f"{before.rstrip()}\n\n"
-    document.write_text(f"{head}{BEGIN}\n{told}\n{END}{after}", encoding="utf-8")
+    replace_section(document, BEGIN, END, told)
     return told
 
 

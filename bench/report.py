@@ -9,6 +9,7 @@ from pathlib import Path
 
 from bench.measurements import Measurement, Previews, use, wall
 from bench.processes import Cost
+from bench.sections import replace_section
 from lab.plugins import real_plugins
 from lab.tools import TOOLS
 
@@ -24,11 +25,7 @@ def write(path: Path, measurements: Sequence[Measurement], rounds: int, speed: f
     """Put the tables where they were, or at the end."""
     plugins = "real plugin" if real_plugins() else "stand-in"
     begin, end = _BEGIN.format(plugins=plugins), _END.format(plugins=plugins)
-    text = path.read_text() if path.exists() else "# Benchmarks\n"
-    section = f"{begin}\n{tables(measurements, rounds, speed)}\n{end}"
-    before, found, rest = text.partition(begin)
-    after = rest.partition(end)[2] if found else "\n"
-    path.write_text(f"{before if found else before.rstrip() + chr(10) * 2}{section}{after}")
+    replace_section(path, begin, end, tables(measurements, rounds, speed))
 
 
 def tables(measurements: Sequence[Measurement], rounds: int, speed: float) -> str:
