@@ -7,6 +7,7 @@ from machineconfig import NodeFacts
 from talosapi import Credentials, TalosError
 from talosapi.conditions import in_maintenance
 from talosapi.errors import SILENT
+from talosapi.pulling import explain_failed_pull
 from talosapi.waiting import Patience, label, saying
 from topology import Node, Topology
 
@@ -33,15 +34,19 @@ async def pulled(
         try:
             client = await fleet.client(node)
             runs_it[node.name] = ((await client.version()).tag, await client.schematic()) == wanted
-            if runs_it[node.name]:
-                return ""
-            waiting = f"{label(node)}: still pulling {image}"
-            async with saying(patience.report, lambda waited: f"{waiting} after {waited:.0f} s"):
-                await client.pull(image, timeout=patience.timeout)
         except TalosError as error:
             if error.code in SILENT or await in_maintenance(fleet, node):
                 return ""  # one that is away is told later
             return f"{label(node)}: cannot pull {image}: {error.message}"
+        if runs_it[node.name]:
+            return ""
+        waiting = f"{label(node)}: still pulling {image}"
+        try:
+            async with saying(patience.report, lambda waited: f"{waiting} after {waited:.0f} s"):
+                await client.pull(image, timeout=patience.timeout)
+        except TalosError as error:
+            failure = await explain_failed_pull(fleet, node, image, error)
+            return failure and f"{label(node)}: {failure}"
         return ""
 
     async with patience.fleet(credentials) as fleet:

@@ -104,6 +104,7 @@ class GoingDown:
 
         await self.asked(keep)
 
-    async def until_rebooted(self, boot: str) -> None:
-        """Wait for another boot."""
-        await wait([(self._machine, [rebooted(boot)])], self._credentials, patience=self._patience)
+    async def until_rebooted(self, boot: str, *, talos_drains: bool = False) -> None:
+        """Wait for another boot; ``talos_drains`` if Talos drains the Node itself before it reboots."""
+        patience = self._node.allow_for_talos_drain(self._patience) if talos_drains else self._patience
+        await wait([(self._machine, [rebooted(boot)])], self._credentials, patience=patience)

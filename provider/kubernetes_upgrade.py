@@ -14,6 +14,7 @@ from talosapi import ApplyMode, Code, Credentials, TalosError
 from talosapi.components import CONTROL_PLANE, KUBELET, Component, images, tag, with_image
 from talosapi.conditions import Unmet, in_maintenance
 from talosapi.fleet import Fleet
+from talosapi.pulling import explain_failed_pull
 from talosapi.waiting import Patience, Report, all_of, label, saying, until_met
 
 
@@ -65,8 +66,9 @@ class _Upgrade:
         for component in CONTROL_PLANE:
             for plane in planes:
                 await self._change(plane, component, gates)
-        for member in members:
-            await self._change(member, KUBELET, gates)
+        for configured in found:
+            await self._pull_kubelet_again(configured)
+            await self._change(configured.member, KUBELET, gates)
 
     async def _all_configured(self) -> list[Configured]:
         """Ask all machines at once; raises one NotReady that names every one that does not say."""
@@ -100,16 +102,36 @@ class _Upgrade:
             image = configured.member.images.get(component.name, "")
             if component.name == "kube-proxy" or not image:
                 continue  # a pod, whose image each Node's kubelet pulls
-            line = f"{label(machine)}: still pulling {image}"
             try:
-                async with saying(self._patience.report, _after(line)):
-                    client = await self._fleet.client(machine)
-                    await client.pull_component(component, image, timeout=self._patience.timeout)
+                await self._pull_image(configured.member, component)
             except TalosError as error:
-                if error.code is Code.UNIMPLEMENTED:
-                    return ""  # another Talos: its kubelet pulls it
-                return f"{label(machine)}: cannot pull {image}: {error.message}"
+                failure = await explain_failed_pull(self._fleet, machine, image, error)
+                return f"{label(machine)}: {failure or f'cannot pull {image}: {error.message}'}"
         return ""
+
+    async def _pull_kubelet_again(self, configured: Configured) -> None:
+        """Make sure that the node still has the new kubelet image before Talos stops the old kubelet.
+
+        Talos deletes that image when it has been unused for an hour. The next step waits for an unreachable node.
+        """
+        machine, image = configured.member.machine, configured.member.images.get(KUBELET.name)
+        if not image or KUBELET not in configured.lacks:
+            return
+        try:
+            await self._pull_image(configured.member, KUBELET)
+        except TalosError as error:
+            if failure := await explain_failed_pull(self._fleet, machine, image, error):
+                raise Refused(f"{label(machine)}: {failure}; its kubelet is unchanged, and `up` resumes here") from None
+
+    async def _pull_image(self, member: Member, component: Component) -> None:
+        image = member.images[component.name]
+        try:
+            async with saying(self._patience.report, _after(f"{label(member.machine)}: still pulling {image}")):
+                client = await self._fleet.client(member.machine)
+                await client.pull_component(component, image, timeout=self._patience.timeout)
+        except TalosError as error:
+            if error.code is not Code.UNIMPLEMENTED:  # without this call, the node pulls when the component starts
+                raise
 
     async def _change(self, member: Member, component: Component, gates: Gates) -> None:
         """Give a machine the image of a component where it has another one, and wait until it runs."""

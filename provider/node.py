@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 
 from kubeapi import Client, DrainError, KubernetesError, drain, nodes
 from kubeapi.nodes import Node
@@ -20,6 +21,8 @@ _LOOK = Patience(timeout=10)
 """How long the API may take to let pods come again after a refusal, which is what has to be heard."""
 _LONGEST = 10.0
 """Seconds in which a control plane says whether its API is ready."""
+_TALOS_DRAIN = 300.0
+"""Seconds for which Talos drains a Node itself, in the older upgrade call and in a graceful reset."""
 
 
 class MachineNode:
@@ -30,6 +33,7 @@ class MachineNode:
         self._task = task
         self._fleet = fleet
         self._patience = patience
+        self._has_pods_left = False
 
     async def read(self, patience: Patience | None = None) -> Node | None:
         """Return the Node as it is, None where the machine has none."""
@@ -45,12 +49,18 @@ class MachineNode:
 
         Where pods stay, it raises DrainError or goes on, as the stack file says.
         """
+        self._has_pods_left = not self._task.drain_timeout
         try:
             await self._drained()
         except DrainError as error:
             if not self._task.go_on_undrained:
                 raise
             self._patience.report(f"{error}; going on, as the stack file says")
+            self._has_pods_left = True
+
+    def allow_for_talos_drain(self, patience: Patience) -> Patience:
+        """Extend the wait for a call in which Talos drains first, if `empty` has left pods on the Node."""
+        return replace(patience, timeout=patience.timeout + _TALOS_DRAIN) if self._has_pods_left else patience
 
     @contextlib.asynccontextmanager
     async def restored(self) -> AsyncIterator[None]:

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import yaml
+
 from provider.marker import Marker
 from provider.node import MachineNode, state_of
 from provider.refused import Refused
@@ -84,7 +86,8 @@ class Observer:
         lifecycle = version is None or version.contract >= _LIFECYCLE
         if lifecycle and not as_wanted:
             lifecycle = not await client.passes_kernel_arguments()
-        return Seen(tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle)
+        can_stage = as_wanted or not self._release.staged or _can_stage(await client.machine_configuration())
+        return Seen(tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle, can_stage)
 
     async def _noted(self, *, hurry: bool) -> tuple[Marker | None, bool]:
         """Return what is noted on the Node. A machine that is adopted as it is may be of a cluster that is not up."""
@@ -97,3 +100,13 @@ class Observer:
 
     async def _client(self) -> Client:
         return await self._fleet.client(self._machine)
+
+
+def _can_stage(configuration: str) -> bool:
+    """Tell whether a boot with this configuration installs a staged upgrade.
+
+    With an UnattendedInstallConfig Talos accepts the call, reboots, and skips the installation (Talos v1.14.0-rc.1,
+    Install in v1alpha1_sequencer.go).
+    """
+    documents = filter(None, yaml.safe_load_all(configuration))
+    return all(document.get("kind") != "UnattendedInstallConfig" for document in documents)

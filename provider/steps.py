@@ -26,7 +26,7 @@ class Step(Enum):
 @dataclass(frozen=True)
 class Seen:
     """A machine that answers. ``cordoned``: by this provider; ``lifecycle``: it can install without a reboot, and
-    loses nothing by it."""
+    loses nothing by it. ``can_stage``: its next boot would install a staged upgrade."""
 
     version: str
     schematic: str
@@ -36,6 +36,7 @@ class Seen:
     marker: Marker | None
     cordoned: bool
     lifecycle: bool
+    can_stage: bool = True
 
 
 def next_step(wanted: Release, seen: Seen) -> Step:
@@ -55,7 +56,12 @@ def next_step(wanted: Release, seen: Seen) -> Step:
         return Step.FINISH if marker or seen.cordoned else Step.NOTHING
     if marker and marker.image == wanted.image and marker.phase is not Phase.INSTALLING:
         return Step.ROLLED_BACK
-    return Step.INSTALL if seen.lifecycle and not wanted.staged else Step.UPGRADE
+    return Step.INSTALL if seen.lifecycle and not is_staged(wanted, seen) else Step.UPGRADE
+
+
+def is_staged(wanted: Release, seen: Seen) -> bool:
+    """Tell whether the next boot installs the upgrade. A node that cannot do that installs before its reboot."""
+    return wanted.staged and seen.can_stage
 
 
 def _before_its_reboot(marker: Marker, wanted: Release, seen: Seen) -> Step:

@@ -9,13 +9,17 @@ from provider.node import MachineNode, at_work
 from provider.observing import Observer
 from provider.refused import Refused
 from provider.release import Release
-from provider.steps import Seen, Step, next_step
-from talosapi import Client, Code, Credentials, TalosError
+from provider.steps import Seen, Step, is_staged, next_step
+from talosapi import Client, Code, Credentials, NotReady, TalosError
 from talosapi.errors import CUT_OFF, redact
 from talosapi.fleet import Fleet
+from talosapi.pulling import explain_failed_pull, registry_hint
 from talosapi.results import Installed
 from talosapi.waiting import Patience, Report, label, saying
 from versioning.upgrades import refusal
+
+_IMAGE_DELETED = "not found in containerd store"
+"""Part of the error of an installation whose image is gone. The installer has not started then."""
 
 
 async def bring(release: Release, credentials: Credentials, report: Report, *, adopt: bool) -> Mapping[str, str]:
@@ -48,6 +52,7 @@ class _Upgrade:
         self._down = GoingDown(release, self._node, credentials, fleet, patience)
         self._observer = Observer(release, fleet, self._node, patience, adopt=adopt)
         self._unseen = False  # whether this run has lost sight of an installer before
+        self._lost_image = False  # whether Talos has deleted the installer image in this run before
         self._began = False  # whether this run has asked for an installation
         self._steps: Mapping[Step, Callable[[Seen], Awaitable[None]]] = {
             Step.WAIT: self._wait,
@@ -91,9 +96,15 @@ class _Upgrade:
     async def _install(self, seen: Seen) -> None:
         """Install only what may be booted: a machine that has to wait then would boot it whenever its power fails."""
         self._check_path(seen)
+        if self._release.staged:
+            self._report(
+                f"{label(self._machine)}: rollout.staged does not apply, because Talos skips a staged upgrade on a node"
+                " with an UnattendedInstallConfig; installing before the reboot"
+            )
         client = await self._client()
         await self._pull(client)
         async with self._down.spared():
+            await self._pull(client)  # Talos deletes an image an hour after its first pull, which may be during a drain
             await self._install_with(client, seen)
 
     async def _install_with(self, client: Client, seen: Seen) -> None:
@@ -107,7 +118,10 @@ class _Upgrade:
                 self._lost_sight(error)
                 return
             await self._node.finish()
-            raise
+            if _IMAGE_DELETED not in error.message or self._lost_image:
+                raise
+            self._lost_image = True  # deleted right after the pull found it: the next step pulls it again
+            return
         if installed.exit_code != 0:
             await self._node.finish()
             raise Refused(
@@ -147,19 +161,22 @@ class _Upgrade:
     async def _upgrade(self, seen: Seen) -> None:
         """Use the older call: it installs and reboots, and its answer promises neither."""
         self._check_path(seen)
+        staged = is_staged(self._release, seen)
+        if seen.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
+            await self._pull(await self._client())  # the call pulls too, but only when the Node is drained already
         async with self._down.spared():
             await self._down.forfeit_leadership()
-            await self._upgrade_out_of(seen.boot)
-        await self._down.until_rebooted(seen.boot)
+            await self._upgrade_out_of(seen.boot, staged=staged)
+        await self._down.until_rebooted(seen.boot, talos_drains=not staged)
 
-    async def _upgrade_out_of(self, boot: str) -> None:
+    async def _upgrade_out_of(self, boot: str, *, staged: bool) -> None:
         self._began = True
         await self._node.note(Marker(Phase.UPGRADING, boot, self._release.image))
         loss = self._release.accept_quorum_loss and sum(not each.retire for each in self._release.control_planes) == 2
 
         def upgrade(client: Client) -> Awaitable[str]:
             image, timeout = self._release.image, self._release.timeout
-            return client.upgrade(image, stage=self._release.staged, force=loss, timeout=timeout)
+            return client.upgrade(image, stage=staged, force=loss, timeout=timeout)
 
         try:
             async with self._saying(f"upgrading to {self._release.version}"):
@@ -167,6 +184,22 @@ class _Upgrade:
         except TalosError:
             await self._node.finish()
             raise
+        except NotReady as error:
+            if not await self._is_still_in(boot):
+                raise
+            raise Refused(
+                f"{label(self._machine)}: did not accept the upgrade within {self._release.timeout:.0f} s, although the"
+                f" node answers; Talos pulls {self._release.image} first:"
+                f" {registry_hint(self._machine, self._release.image)}"
+            ) from error
+
+    async def _is_still_in(self, boot: str) -> bool:
+        """Tell whether the node answers from this boot and has not begun to end it."""
+        try:
+            client = await self._client()
+            return await client.boot_id() == boot and not (await client.machine_status()).stage.ends
+        except TalosError:
+            return False
 
     async def _finish(self, _: Seen) -> None:
         await self._node.finish()
@@ -199,6 +232,8 @@ class _Upgrade:
                     f"{label(self._machine)}: there is no image {self._release.image}: {error.message}; see that the"
                     " version and its extensions exist and that the machine can reach the registry"
                 ) from None
+            if failure := await explain_failed_pull(self._fleet, self._machine, self._release.image, error):
+                raise Refused(f"{label(self._machine)}: {failure}") from None
             raise
 
     def _saying(self, what: str) -> AbstractAsyncContextManager[None]:
