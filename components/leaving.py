@@ -11,7 +11,8 @@ from topology import Topology
 def steps(topology: Topology, *, voters: int | None) -> str:
     """Say what is done, in the order of the work. ``voters`` are the control planes that stay; None for a worker."""
     timeout = topology.rollout.drain.timeout
-    drained = f"its pods are moved away (at most {timeout} s)" if timeout else "its pods stay as they are"
+    undrained = "its pods stay as they are" if voters is None else "Talos evicts its pods (at most 300 s)"
+    drained = f"its pods are moved away (at most {timeout} s)" if timeout else undrained
     etcd = "" if voters is None else f" it leaves etcd, where {voters} stay and a majority is {majority(voters)},"
     return f"{drained},{etcd} the machine is reset, its Node is deleted"
 

@@ -17,6 +17,7 @@ from talosapi import Credentials, TalosError, etcd
 from talosapi.conditions import Unmet, in_maintenance
 from talosapi.errors import CUT_OFF
 from talosapi.fleet import Fleet
+from talosapi.volumes import labels_to_wipe
 from talosapi.waiting import Patience, Report, label, until_met
 
 DESTROY = "TALOS_STACKS_DESTROY"
@@ -79,6 +80,7 @@ class _Ending:
         self._seat = EtcdSeat(membership, fleet, patience)
         self._reset_under = ""  # the boot that was asked to reset the machine
         self._resets = 0
+        self._reset_wait = patience
         self._steps: Mapping[Step, Callable[[], Awaitable[None]]] = {
             Step.LEAVE: self._leave,
             Step.RESET: self._reset,
@@ -207,14 +209,16 @@ class _Ending:
                 await self._came_back()
                 client = await self._fleet.client(self._machine)
                 boot = await client.boot_id()
+                labels = await labels_to_wipe(client, self._membership.labels)
                 await self._empty(leaves=leaves)
                 if leaves:
                     await held.enter_async_context(spare_vote(self._machine, self._credentials, self._patience))
                     await self._seat.until_it_may_leave()
                     await self._seat.forfeit_leadership()
+                    self._reset_wait = self._node.allow_for_talos_drain(self._patience)
                 self._reset_under = boot
                 self._resets += 1
-                await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=self._membership.labels)
+                await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
             await self._until("it to begin its reset", lambda state, now: state is not State.RUNS or now != boot)
 
     async def _wait(self) -> None:
@@ -229,7 +233,7 @@ class _Ending:
             said = state.value if isinstance(state, State) else state.seen
             return Unmet(f"it {said}", "look at its console; if it hangs, cut its power", what)
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, look, self._reset_wait)
 
     def _restored(self) -> AbstractAsyncContextManager[None]:
         return contextlib.nullcontext() if self._alone else self._node.restored()

@@ -211,6 +211,14 @@ def kubeconfig(archive: bytes) -> str | None:
         return None
 
 
+def volume_location(spec: bytes) -> str | None:
+    """Return a volume's block device: empty for a directory, None if the status cannot be decoded."""
+    try:
+        return resources_pb2.VolumeStatusSpec.FromString(spec).location
+    except DecodeError:
+        return None
+
+
 def layers(specs: Iterable[bytes]) -> dict[str, str]:
     """Return the layers of an image by name, with their versions: its extensions, and ``schematic`` with its id."""
     found = {}

@@ -246,6 +246,12 @@ class Client:
         response = await self._connection.call(self._machine.Reset, [request], self._timeout)
         return self._connection.single(response.messages).actor_id
 
+    async def partitions(self) -> frozenset[str]:
+        """Return the ids of the volumes that have a block device, unlike those that are directories."""
+        listed = await self._list(cosi_pb2.ListRequest(namespace="runtime", type="VolumeStatuses.block.talos.dev"))
+        locations = {each.metadata.id: answers.volume_location(each.spec.proto_spec) for each in listed}
+        return frozenset(name for name, location in locations.items() if self._readable(location, f"volume {name}"))
+
     async def schematic(self) -> str:
         """Ask for the id of the schematic that the running image was built from; empty where no factory built it."""
         return (await self._layers()).get(_SCHEMATIC, "")

@@ -21,7 +21,7 @@ def labels(*names: str) -> ResetRequest:
 @pytest.mark.parametrize(
     ("version", "names", "why"),
     [
-        ("v1.13.9", ("HOME",), "doesn't exist"),
+        ("v1.13.9", ("HOME",), "failed to get volume status"),
         ("v1.13.9", ("EPHEMERAL", "ETCD"), "is not located"),
         ("v1.14.1", ("ETCD",), "is a directory on EPHEMERAL"),
         ("v1.14.1", ("EPHEMERAL", "ETCD"), ""),
