@@ -1,6 +1,8 @@
 """Which engine may run the program, what its SDK sends there, and what it can do without."""
 
 import os
+import sys
+from types import TracebackType
 
 import pulumi
 from pulumi.runtime import resource
@@ -24,6 +26,17 @@ def require_engine() -> None:
             f"pulumi {REQUIRED} is needed, as the program uses state migrations; the version check failed: {error};"
             " update it, or run `.venv/bin/talos-stacks-pulumi` in its place"
         ) from None
+
+
+def hide_interrupt_traceback() -> None:
+    """Exit without a traceback after Ctrl-C, which the language host forwards as SIGINT and does not catch."""
+    previous = sys.excepthook
+
+    def report(kind: type[BaseException], error: BaseException, traceback: TracebackType | None) -> None:
+        if not issubclass(kind, KeyboardInterrupt):
+            previous(kind, error, traceback)
+
+    sys.excepthook = report
 
 
 def leave_out_debug_data() -> None:

@@ -1,89 +1,114 @@
-"""Stand-in for ``pulumi-language-python``, which no package registry carries: it runs a Python program for the engine.
+"""A fake ``pulumi-language-python``, for a Pulumi that was built from source and so has none.
 
-The engine starts it with its own address as the last argument and reads a port from its first line of output. It owns
-what the real host does around a run (settings, working directory, errors) and refuses everything that is not running a
-program: generating code, packing, running plugins. Every run gets a fresh copy of the project's own modules.
+Pulumi starts it with its own address as the last argument and reads a port from its first line of output. It is as
+strict as the real host (sdk/python/cmd/pulumi-language-python/main.go and sdk/python/toolchain/pip.go): the program
+runs in a process of its own, with the interpreter of the project's virtual environment, which must have pip. It does
+not create that environment, list provider plugins, generate code or run plugins.
 
 This file imports nothing of the project: the engine may start it in any folder and with any PATH.
 """
 
-import asyncio
-import contextvars
-import logging
+import errno
+import json
 import os
-import runpy
+import platform
 import signal
 import socket
+import subprocess
 import sys
 import threading
-import traceback
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
-from importlib import metadata
+from importlib import metadata, util
 from pathlib import Path
 from typing import Any
 
 import grpc
-import pulumi
 from google.protobuf import empty_pb2
-from pulumi.automation._server import LanguageServer
-from pulumi.runtime import run_in_stack, set_all_config
-from pulumi.runtime.proto import language_pb2, language_pb2_grpc
-from pulumi.runtime.settings import reset_options
 
-Interrupt = Callable[[], object]
+if __name__ == "__main__":
+    # Only the protocol is needed here. Importing the SDK around it would double the start-up time.
+    for package in ("pulumi", "pulumi.runtime"):
+        if spec := util.find_spec(package):
+            sys.modules[package] = util.module_from_spec(spec)
+
+from pulumi.runtime.proto import language_pb2, language_pb2_grpc, plugin_pb2
+
 MESSAGE_BYTES = 400 * 1024 * 1024  # the SDK's own limit
+EXECUTOR = Path(__file__).with_name("pulumi-language-python-exec.py")
+ALREADY_REPORTED = 32
+"""The executor's exit code after it has logged a traceback."""
+CONFIG_TOO_LARGE = (
+    "Pulumi passes the stack's configuration in one variable, which Linux limits to 128 KiB;"
+    " move large values into patches/"
+)
+KILL_DELAY = 5.0
+"""Seconds between interrupting a program and killing it."""
 
 
-class LanguageHost(LanguageServer):
+class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
     """The engine's view of one Python project."""
 
     def __init__(self, engine: str) -> None:
         """Serve the engine at this address."""
-        super().__init__(lambda: None)
         self._engine = engine
-        self._running: list[Interrupt] = []
+        self._programs: list[subprocess.Popen[bytes]] = []
+
+    def GetRequiredPackages(self, request: Any, context: Any) -> Any:  # noqa: N802
+        """Fail if ``pip list`` fails. That takes half a second, so it runs only if pip is not in its usual place."""
+        venv = virtualenv(request.info, context)
+        if venv and not any(venv.glob("lib/python*/site-packages/pip/__main__.py")):
+            command = [str(venv / "bin/python"), "-m", "pip", "list", "--format", "json"]
+            if code := subprocess.run(command, capture_output=True, check=False).returncode:
+                problem = f"calling `{' '.join(command)}`: exit status {code}"
+                context.abort(grpc.StatusCode.UNKNOWN, f"{problem}; install pip: `{command[0]} -m ensurepip`")
+        return language_pb2.GetRequiredPackagesResponse()
 
     def Run(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Run the program once; what it says is wrong reaches the engine's log, so the answer itself only bails out."""
-        program = program_file(request)
-        os.chdir(request.pwd or request.info.program_directory)
-        failure = contextvars.copy_context().run(self._run, request, program)
-        return language_pb2.RunResponse(bail=failure == "", error=failure or "")
-
-    def _run(self, request: Any, program: Path) -> str | None:
-        """Return None after success, an empty text after an error that was logged, else the error."""
-        reset_options(
-            project=request.project,
-            stack=request.stack,
-            root_directory=request.info.root_directory,
-            parallel=request.parallel,
-            engine_address=request.args[0] if request.args else self._engine,
-            monitor_address=request.monitor_address,
-            preview=request.dryRun,
-            organization=request.organization or "organization",
-        )
-        set_all_config(dict(request.config), list(request.configSecretKeys))
+        """Run the program once and report how its process ended."""
+        venv = virtualenv(request.info, context)
+        settings = {
+            "project": request.project,
+            "stack": request.stack,
+            "root_directory": request.info.root_directory,
+            "parallel": request.parallel,
+            "engine": self._engine,
+            "monitor": request.monitor_address,
+            "dry_run": request.dryRun,
+            "organization": request.organization,
+        }
+        python = str(venv / "bin/python") if venv else sys.executable
+        command = [python, "-P", str(EXECUTOR), json.dumps(settings), str(program_file(request)), *request.args]
         try:
-            run_to_end(run_in_stack(lambda: execute(program)), max(request.parallel, 1) * 4, self._running)
-        except pulumi.RunError as error:
-            return log_error(str(error))
-        except asyncio.CancelledError:  # by Cancel
-            return ""
-        except grpc.RpcError as error:
-            if error.code() == grpc.StatusCode.UNAVAILABLE:  # the engine is shutting down
-                return None
-            return log_error(f"RPC error: {error.details()}")
-        except (Exception, SystemExit):
-            return log_error(f"Program failed with an unhandled exception:\n{user_traceback(program)}")
-        return None
+            program = subprocess.Popen(command, cwd=request.pwd or None, env=program_environment(request, venv))
+        except OSError as error:
+            hint = f"; {CONFIG_TOO_LARGE}" if error.errno == errno.E2BIG else ""
+            return language_pb2.RunResponse(error=f"problem executing program: {error}{hint}")
+        self._programs.append(program)
+        context.add_callback(lambda: interrupt(program))
+        code = program.wait()
+        if code in (0, ALREADY_REPORTED):
+            return language_pb2.RunResponse(bail=bool(code))
+        return language_pb2.RunResponse(error=f"program exited with non-zero exit code: {max(code, -1)}")
 
     def Cancel(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Interrupt the program, hooks that wait included, as the real host does with a signal to its process."""
-        for interrupt in self._running:
-            interrupt()
+        """Interrupt the program, and with it any hook that is waiting."""
+        for program in self._programs:
+            interrupt(program)
         return empty_pb2.Empty()
+
+    def kill_programs(self) -> None:
+        """Kill any program that still runs, so that no hook changes a machine after Pulumi has exited."""
+        for program in self._programs:
+            program.kill()
+
+    def GetPluginInfo(self, request: Any, context: Any) -> Any:  # noqa: N802
+        """Report no version."""
+        return plugin_pb2.PluginInfo()
+
+    def About(self, request: Any, context: Any) -> Any:  # noqa: N802
+        """Describe the interpreter for ``pulumi about``."""
+        return language_pb2.AboutResponse(executable=sys.executable, version=platform.python_version())
 
     def GetProgramDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
         """List the installed packages, as ``pulumi about`` shows them."""
@@ -110,71 +135,37 @@ def program_file(request: Any) -> Path:
     return (Path(request.info.program_directory or request.pwd) / entry).resolve()
 
 
-def execute(program: Path) -> None:
-    """Run the program as ``__main__`` with fresh modules of its own, so that nothing of an earlier run is left.
+def virtualenv(info: Any, context: Any) -> Path | None:
+    """Return the project's virtual environment, and fail the call if it has no interpreter.
 
-    A folder's modules are found while it runs, those beside a file are not, as with the real host.
+    Return None if it is missing or empty. The real host would create it, and this host's own takes its place.
     """
-    home = program if program.is_dir() else program.parent
-    if program.is_dir() and not (program / "__main__.py").is_file():
-        raise pulumi.RunError(f"unable to find main python program `__main__.py` in `{program}`")
-    forget_modules(home)
-    sys.argv = [str(program)]
-    runpy.run_path(str(program), run_name="__main__")
+    if "virtualenv" not in info.options:
+        return None
+    venv = Path(info.root_directory, info.options["virtualenv"])
+    if (venv / "bin/python").is_file():
+        return venv
+    if venv.is_file() or any(venv.glob("*")):
+        context.abort(grpc.StatusCode.UNKNOWN, f"{venv} is not a virtual environment; remove it and run `make setup`")
+    return None
 
 
-def forget_modules(home: Path) -> None:
-    """Drop modules loaded from ``home``, but not installed ones, whose folder may lie in it."""
-    for name, module in list(sys.modules.items()):
-        path = Path(getattr(module, "__file__", None) or os.devnull)
-        if (
-            name != "__main__"
-            and path.is_relative_to(home)
-            and not {"site-packages", "dist-packages"} & set(path.parts)
-        ):
-            del sys.modules[name]
+def program_environment(request: Any, venv: Path | None) -> dict[str, str]:
+    """Return the program's variables: the stack's configuration, and an activated virtual environment."""
+    variables = os.environ | {
+        "PULUMI_CONFIG": json.dumps(dict(request.config), ensure_ascii=False, separators=(",", ":")),
+        "PULUMI_CONFIG_SECRET_KEYS": json.dumps(list(request.configSecretKeys)),
+    }
+    if venv:
+        variables.pop("PYTHONHOME", None)
+        variables |= {"VIRTUAL_ENV": str(venv), "PATH": os.pathsep.join([str(venv / "bin"), *os.get_exec_path()])}
+    return variables
 
 
-def run_to_end(program: Coroutine[Any, Any, None], workers: int, running: "list[Interrupt]") -> None:
-    """Run ``program`` on a loop of its own and cancel what it leaves unfinished; ``running`` says how to end it."""
-    loop = asyncio.new_event_loop()
-    loop.set_default_executor(executor := ThreadPoolExecutor(max_workers=workers))
-    asyncio.set_event_loop(loop)
-    task = loop.create_task(program)
-    interrupt = partial(loop.call_soon_threadsafe, task.cancel)
-    running.append(interrupt)
-    try:
-        loop.run_until_complete(task)
-    finally:
-        running.remove(interrupt)
-        left = asyncio.all_tasks(loop)
-        for task in left:
-            task.cancel()
-        loop.run_until_complete(asyncio.gather(*left, return_exceptions=True))
-        asyncio.set_event_loop(None)
-        loop.close()
-        executor.shutdown(wait=False)
-        sys.stdout.flush()
-        sys.stderr.flush()
-
-
-def user_traceback(program: Path) -> str:
-    """Return the current traceback from the program's own first frame on; the frames of this host say nothing."""
-    main = program / "__main__.py" if program.is_dir() else program
-    frames = traceback.extract_tb(sys.exc_info()[2])
-    for index, frame in enumerate(frames):
-        if Path(frame.filename) == main:
-            return traceback.format_exc(limit=index - len(frames))
-    return traceback.format_exc()
-
-
-def log_error(message: str) -> str:
-    """Send ``message`` to the engine's log; return it only if the engine cannot be reached."""
-    try:
-        pulumi.log.error(message)
-    except Exception:
-        return message
-    return ""
+def interrupt(program: "subprocess.Popen[bytes]") -> None:
+    """Interrupt a program, and kill it if it has not ended after ``KILL_DELAY``."""
+    program.send_signal(signal.SIGINT)
+    threading.Timer(KILL_DELAY, program.kill).start()
 
 
 def watch(parent: int, engine: str, stop: Callable[[], None]) -> None:
@@ -199,11 +190,11 @@ def reachable(address: str) -> bool:
 def main() -> int:
     """Serve until the engine interrupts or is gone."""
     parent = os.getppid()
-    logging.getLogger("asyncio").setLevel(logging.CRITICAL)  # unfinished outputs of a failed program are not news
     engine = next((argument for argument in reversed(sys.argv[1:]) if not argument.startswith("-")), "")
     size = [("grpc.max_receive_message_length", MESSAGE_BYTES), ("grpc.max_send_message_length", MESSAGE_BYTES)]
     server = grpc.server(ThreadPoolExecutor(max_workers=8), options=size)
-    language_pb2_grpc.add_LanguageRuntimeServicer_to_server(LanguageHost(engine), server)
+    host = LanguageHost(engine)
+    language_pb2_grpc.add_LanguageRuntimeServicer_to_server(host, server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
     over = threading.Event()
@@ -212,9 +203,10 @@ def main() -> int:
     print(port, flush=True)  # noqa: T201 - the engine reads it, and may interrupt from then on
     threading.Thread(target=watch, args=(parent, engine, over.set), daemon=True).start()
     over.wait()
+    host.kill_programs()
     server.stop(0)
     sys.stdout.flush()
-    os._exit(0)  # a program's threads must not hold the engine up
+    os._exit(0)  # a pending kill timer must not hold the engine up
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import subprocess
 import sys
 from collections.abc import Iterator
 from importlib.metadata import version
@@ -23,6 +24,10 @@ def engine(_: Subject) -> Iterator[Seen]:
     if found:
         numbers = version_of(PULUMI, found)
         yield Seen("engine", "good", f"pulumi {dotted(numbers or ())}, {found}")
+        if path and said:
+            yield Seen(
+                "pulumi on PATH", "notice", said, "update it, or use `make up` and `talos-stacks-pulumi` instead"
+            )
     elif shutil.which("go"):
         yield Seen("engine", "notice", f"{said}: the first run builds it, in {PULUMI.duration}")
     else:
@@ -43,6 +48,10 @@ def environment(subject: Subject) -> Iterator[Seen]:
     if not (subject.folder / ".venv/bin/python").exists():
         yield Seen("program", "bad", f"{subject.folder} has no .venv, which the engine runs", "make setup")
         return
+    python_path = subject.folder / ".venv/bin/python"
+    if not _has_pip(python_path):
+        problem = "`python -m pip` fails in .venv, and Pulumi runs it before every preview"
+        yield Seen("pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `make setup`")
     here = version("talos-stacks")
     requirements = subject.folder / "requirements.txt"
     text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
@@ -53,6 +62,14 @@ def environment(subject: Subject) -> Iterator[Seen]:
         yield Seen("program", "bad", f"talos-stacks {here} runs, and requirements.txt asks for {asked[1]}", cure)
     else:
         yield Seen("program", "good", f"talos-stacks {here}, Python {python}")
+
+
+def _has_pip(python: Path) -> bool:
+    command = [str(python), "-m", "pip", "--version"]
+    try:
+        return subprocess.run(command, capture_output=True, check=False).returncode == 0  # noqa: S603
+    except OSError:
+        return False
 
 
 def plugins(subject: Subject) -> Iterator[Seen]:

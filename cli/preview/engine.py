@@ -14,6 +14,8 @@ from cli.stackfile import StackFile
 from engine.scripts import with_language_host
 
 _UNCHANGED = frozenset({"same", "read", "refresh"})
+_EXIT_CODE = re.compile(r"program exited with non-zero exit code: 1$", re.I)
+"""The error that the language host adds after the program has reported its own."""
 _COLOUR = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 
 
@@ -57,10 +59,11 @@ def ask(stack: StackFile, *options: str) -> Digest:
     ]
     # Of a resource that a refresh saw changed there are two: what it saw, then what is done about it.
     steps = {each["urn"]: each for each in found.get("steps") or ()}.values()
+    errors = tuple(dict.fromkeys(message for severity, message in diagnostics if severity == "error"))
     return Digest(
         tuple(_step(each) for each in steps if each["op"] not in _UNCHANGED),
         tuple(dict.fromkeys(message for severity, message in diagnostics if severity == "warning")),
-        tuple(dict.fromkeys(message for severity, message in diagnostics if severity == "error")),
+        tuple(message for message in errors if not _EXIT_CODE.search(message)) or errors,
     )
 
 

@@ -1,5 +1,6 @@
 """`preview`: what the engine says and what machines run with, as what it means."""
 
+import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -50,6 +51,18 @@ def test_what_a_refresh_saw_is_told_by_what_it_means(
     assert found.talos == (Moved("v1.13.8 (613e1592)", "v1.13.9 (613e1592)", worker),)
     assert found.again == ("lab-worker-01",)
     assert found.changes_something and not (found.joining or found.leaving or found.resources)
+
+
+@pytest.mark.parametrize("reasons", [["1 fault; nothing was changed"], []])
+def test_exit_code_of_the_program_is_a_reason_only_if_there_is_no_other(reasons, checkout, tmp_path, monkeypatch):
+    exited = "error: an unhandled error occurred: program exited with non-zero exit code: 1"
+    diagnostics = [{"severity": "error", "message": f"{message}\n"} for message in (*reasons, exited)]
+    (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
+    engine = tmp_path / "pulumi"
+    engine.write_text(f"#!/bin/sh\ncat {tmp_path}/preview.json\n")
+    engine.chmod(0o755)
+    monkeypatch.setattr("cli.preview.engine.engine", lambda: engine)
+    assert list(ask(read("lab", checkout)).errors) == (reasons or [exited])
 
 
 def test_a_configuration_that_others_have_edited_is_told_where_the_engine_sees_nothing(living: Fleet) -> None:

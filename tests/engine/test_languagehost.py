@@ -1,16 +1,19 @@
 """The stand-in for the language host, under the real engine."""
 
+import os
 import shlex
 import signal
 import socket
 import subprocess
 import sys
+import venv
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from engine import ROOT
+from tests.engine.environments import without_the_checkout
 from tests.waiting import eventually
 
 Pulumi = Callable[..., "subprocess.CompletedProcess[str]"]
@@ -65,6 +68,7 @@ def test_a_run_error_is_told_without_a_traceback(program: Program) -> None:
     result = program("import pulumi\nraise pulumi.RunError('nodes[2].address: already taken')\n")("preview")
     assert result.returncode != 0
     assert "error: nodes[2].address: already taken" in result.stdout
+    assert "program exited with non-zero exit code: 1" in result.stdout
     assert "Traceback" not in result.stdout + result.stderr
     assert result.stdout.count("already taken") <= 2, "once in the progress, once in the diagnostics"
 
@@ -74,7 +78,7 @@ def test_any_other_error_comes_with_the_programs_own_frames(program: Program) ->
     assert result.returncode != 0
     assert "Program failed with an unhandled exception" in result.stdout
     assert "in broken" in result.stdout
-    assert "languagehost" not in result.stdout
+    assert "python-exec" not in result.stdout
 
 
 def test_an_error_inside_an_output_fails_the_run(program: Program) -> None:
@@ -87,7 +91,46 @@ def test_an_error_inside_an_output_fails_the_run(program: Program) -> None:
 def test_a_program_that_leaves_is_an_error_and_not_a_hang(program: Program) -> None:
     result = program("import sys\nsys.exit(3)\n")("preview")
     assert result.returncode != 0
-    assert "SystemExit: 3" in result.stdout
+    assert "program exited with non-zero exit code: 3" in result.stdout
+
+
+def use_virtualenv(tmp_path):
+    (tmp_path / "program/Pulumi.yaml").write_text(
+        "name: trivial\nruntime: {name: python, options: {virtualenv: env}}\n"
+    )
+    return tmp_path / "program/env"
+
+
+def test_program_runs_in_the_virtualenv_with_its_config_in_the_environment(program, tmp_path):
+    pulumi = program(
+        "import importlib.util, os, sys, pulumi\n"
+        "async def main():\n"
+        "    found = [name for name in ('helper', 'kubeapi') if importlib.util.find_spec(name)]\n"
+        "    pulumi.log.info(f\"{sys.prefix} {os.environ['VIRTUAL_ENV']} {found} {os.environ['PULUMI_CONFIG']}\")\n"
+        "pulumi.run(main)\n"
+    )
+    environment = without_the_checkout(use_virtualenv(tmp_path))
+    (tmp_path / "program/helper.py").touch()
+    assert f'{environment} {environment} [] {{"trivial:a":"b"}}' in ok(pulumi("preview", "--config", "a=b"))
+
+
+def test_virtualenv_without_pip_or_python_is_rejected(program, tmp_path):
+    pulumi = program("import pulumi\n")
+    venv.create(environment := use_virtualenv(tmp_path), symlinks=True)
+    result = pulumi("preview")
+    assert result.returncode != 0 and "-m pip list --format json`: exit status 1" in result.stdout + result.stderr
+    (environment / "bin/python").unlink()
+    result = pulumi("preview")
+    assert result.returncode != 0 and "is not a virtual environment" in result.stdout + result.stderr
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the limit is Linux's")
+def test_config_above_the_limit_of_a_variable_is_rejected(program, tmp_path):
+    pulumi = program("import pulumi\n")
+    with (tmp_path / "program/Pulumi.trial.yaml").open("a") as stack_file:
+        stack_file.write(f"config:\n  trivial:large: {'x' * 32 * os.sysconf('SC_PAGE_SIZE')}\n")
+    result = pulumi("preview")
+    assert result.returncode != 0 and "move large values into patches/" in result.stdout
 
 
 def test_an_engine_outside_of_what_the_project_asks_for_refuses(program: Program, tmp_path: Path) -> None:
