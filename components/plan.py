@@ -10,7 +10,7 @@ import pulumi
 from components.edits import Edits
 from components.nodes import PLATFORMS
 from components.own_address import locked_out
-from components.ways import found_by_nobody
+from components.ways import check_proxy, found_by_nobody
 from findings import Finding
 from machineconfig import PlanError, make_plan, plan
 from machineconfig.checks import check_all
@@ -69,7 +69,7 @@ def prepare(config: pulumi.Config, beside: Sequence[str] = ()) -> Plan:
         kind = made.topology.platform.kind
         faults += missing_secrets(config, {**made.secrets, **dict.fromkeys(KINDS[kind].secrets, f"platform {kind}")})
         faults += map(str, (*not_recipients(made.topology.backup), *preflight_faults(made.topology, PROJECT)))
-        faults += found_by_nobody(made.topology)
+        faults += [*found_by_nobody(made.topology), *check_proxy(made.topology)]
         faults += contradictions(PLATFORMS[kind]().environment(made.topology), os.environ)
     if made is None or faults:
         raise refuse(faults)

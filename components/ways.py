@@ -12,14 +12,33 @@ from talosapi import ways
 from talosapi.client import PORT
 from talosapi.kubernetes import served_at
 from topology import Topology, door
+from topology.runner_proxy import proxy_conflict
+from topology.state_check import ONLY_STATE
 
 _CALLED = ("talos:machine/configurationApply:ConfigurationApply", "talos:cluster/kubeconfig:Kubeconfig")
 """Resources whose provider is told where the machine is."""
 
 
+def calls_machines() -> bool:
+    """Tell whether this run is an update that goes beyond the state migrations."""
+    return not (pulumi.runtime.is_dry_run() or os.environ.get(ONLY_STATE))
+
+
+def check_proxy(topology: Topology) -> list[str]:
+    """Return an error if the Talos provider would reach nodes through a proxy. A preview only logs a warning."""
+    conflict = proxy_conflict(topology, os.environ)
+    if conflict is None:
+        return []
+    message = "; ".join(conflict)
+    if calls_machines():
+        return [message]
+    pulumi.log.warn(f"an update from this environment is rejected: {message}")
+    return []
+
+
 def found_by_nobody(topology: Topology) -> list[str]:
     """Return a fault where this update would reach no machine: the ports are opened for it, and nobody does that."""
-    if topology.platform.door != "during-up" or os.environ.get(door.KEPT) or pulumi.runtime.is_dry_run():
+    if topology.platform.door != "during-up" or os.environ.get(door.KEPT) or not calls_machines():
         return []
     stack = pulumi.get_stack()
     message = "leads to no machine in this run, as `pulumi` alone neither opens the ports nor shuts them"
@@ -33,6 +52,7 @@ class Ways:
     def __init__(self, topology: Topology) -> None:
         """Go by what the stack file says."""
         self._topology = topology
+        self.has_migrated = False
         ways.use(door.ways(topology))
 
     def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
@@ -40,7 +60,8 @@ class Ways:
         nodes = {ip_address(each["inputs"]["node"]) for each in args.old_state if each["type"] in _CALLED}
         ways.use(door.ways(self._topology, nodes))
         state = [_reached(each) if each["type"] in _CALLED else each for each in args.old_state]
-        return pulumi.StateMigrationResult(state) if state != args.old_state else None
+        self.has_migrated = state != args.old_state
+        return pulumi.StateMigrationResult(state) if self.has_migrated else None
 
     def kubeconfig(self, text: pulumi.Output[str]) -> pulumi.Output[str]:
         """Return a kubeconfig that finds the API from here."""

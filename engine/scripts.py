@@ -20,10 +20,18 @@ def script(path: Path, command: list[str], before: str = ":") -> None:
 
 
 def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return variables with which the engine finds a language host: the real one, or a stand-in behind all others."""
+    """Return variables with which the engine finds a language host: the real one, or a stand-in behind all others.
+
+    They also exempt Pulumi's address from any proxy. gRPC for Python has no exception for loopback.
+    """
     folder = project() / ".engine"
     language_host(folder)
-    return {**environment, "PATH": os.pathsep.join([environment.get("PATH", os.defpath), str(folder)])}
+    exceptions = environment.get("no_grpc_proxy", environment.get("no_proxy"))
+    return {
+        **environment,
+        "PATH": os.pathsep.join([environment.get("PATH", os.defpath), str(folder)]),
+        "no_grpc_proxy": ",".join(filter(None, ["127.0.0.1", exceptions])),
+    }
 
 
 def language_host(folder: Path) -> None:

@@ -24,7 +24,8 @@ class Engine:
 
     async def _log(self, urn: str, line: str) -> None:
         if self._stub is None:
-            self._stub = engine_pb2_grpc.EngineStub(grpc.aio.insecure_channel(self._address))
+            direct = [("grpc.enable_http_proxy", 0)]  # gRPC would send loopback through http_proxy too
+            self._stub = engine_pb2_grpc.EngineStub(grpc.aio.insecure_channel(self._address, options=direct))
         request = engine_pb2.LogRequest(severity=engine_pb2.INFO, message=line, urn=urn)
         with contextlib.suppress(grpc.RpcError):
             await self._stub.Log(request, timeout=5)  # type: ignore[misc]  # the stub is typed for blocking calls

@@ -9,12 +9,13 @@ from cli.doctor.backend import backend
 from cli.doctor.looking import Seen, Subject
 from cli.doctor.machine import engine, environment, language_host, plugins, tools
 from cli.doctor.network import clock, machines
+from cli.doctor.proxy import proxy
 from cli.final import prepare
 from cli.options import Parsers, command, output_option, project, stack_option
 from cli.stackfile import read
 from cli.terminal import paint, say, say_json
 
-LOOKS = (engine, language_host, environment, plugins, tools, backend, clock, machines)
+LOOKS = (engine, language_host, environment, plugins, tools, backend, proxy, clock, machines)
 """Functions of what to look at. Each yields what it sees, all work at the same time."""
 _ABOUT = """Looks at what a run needs besides the stack file: the engine and its plugins, the backend of the state,
 secrets, the clock, and machines that have to be there. It changes nothing. `check` looks at the stack file itself."""

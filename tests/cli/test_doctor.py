@@ -1,7 +1,10 @@
 """`doctor`: what a run would lack, each with what to do; a cluster in the lab has nothing to complain of."""
 
 import json
+import os
+import sys
 import urllib.request
+import venv
 from email.message import Message
 from email.utils import formatdate
 from pathlib import Path
@@ -12,8 +15,9 @@ import pytest
 
 from cli import plugins as known
 from cli.doctor.looking import Subject
-from cli.doctor.machine import environment, plugins
+from cli.doctor.machine import engine, environment, plugins
 from cli.doctor.network import clock
+from cli.doctor.proxy import proxy
 from tests.cli.conftest import Run
 from tests.stack.small import small
 from topology import load
@@ -106,8 +110,40 @@ def test_the_clock_is_compared(off: int, state: str, tmp_path: Path, monkeypatch
     "source", ["==99.0", " @ https://git.example.net/v99.0/talos_stacks-99.0-py3-none-any.whl#sha256=1"]
 )
 def test_another_program_than_the_project_asks_for_is_said(source: str, tmp_path: Path) -> None:
-    (tmp_path / ".venv/bin").mkdir(parents=True)
-    (tmp_path / ".venv/bin/python").touch()
+    (tmp_path / ".venv").symlink_to(sys.prefix)
     (tmp_path / "requirements.txt").write_text(f"talos-stacks{source}\n")
     (seen,) = environment(Subject(tmp_path, None, None))
     assert seen.state == "bad" and "requirements.txt asks for 99.0" in seen.says
+
+
+def test_virtualenv_without_pip_is_reported(tmp_path):
+    venv.create(tmp_path / ".venv", symlinks=True)
+    pip, _ = environment(Subject(tmp_path, None, None))
+    assert (pip.what, pip.state) == ("pip", "bad") and "-m ensurepip" in pip.cure
+
+
+def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypatch):
+    for name, version in (("bin/pulumi", "3.259.0"), ("other", "3.274.1")):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(f"#!/bin/sh\necho v{version}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    monkeypatch.setattr("cli.doctor.machine.installed", lambda _: tmp_path / "other")
+    used, on_path = engine(Subject(tmp_path, None, None))
+    assert (used.state, on_path.state) == ("good", "notice") and "is pulumi 3.259.0" in on_path.says
+
+
+@pytest.mark.parametrize(
+    ("variables", "states"),
+    [
+        ({}, []),
+        ({"HTTPS_PROXY": "proxy:3128"}, ["bad"]),
+        ({"HTTPS_PROXY": "proxy:3128", "NO_PROXY": "*"}, []),
+        ({"https_proxy": "proxy:3128", "no_proxy": "*"}, ["notice"]),
+        ({"http_proxy": "proxy:3128", "NO_PROXY": "127.0.0.1"}, ["notice"]),
+        ({"http_proxy": "proxy:3128", "no_proxy": "localhost, 127.0.0.1"}, []),
+    ],
+)
+def test_proxy_for_the_nodes_or_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "environ", variables)
+    assert [seen.state for seen in proxy(Subject(tmp_path, None, load(small("proxmox"))))] == states
