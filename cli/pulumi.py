@@ -7,8 +7,10 @@ from collections.abc import Mapping
 from cli.backend import engine
 from cli.errors import CliError
 from cli.stackfile import StackFile
-from engine import door
+from cli.terminal import tell
+from engine import door, migrations
 from engine.command import ASKING_MACHINES
+from engine.recover import RecoverError, Stack
 from engine.scripts import with_language_host
 
 _NOTHING: Mapping[str, str] = {}
@@ -23,3 +25,16 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NOT
         code = subprocess.run([str(pulumi), *words], cwd=stack.folder, env=variables, check=False).returncode
     if code:
         raise CliError(f"`pulumi {arguments[0]}` ended with {code}; after that is mended, run this again")
+
+
+def migrate_state(stack: StackFile) -> None:
+    """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
+    target = Stack(engine(), stack.name, stack.folder)
+    if changes := migrations.pending_changes(target):
+        tell(f"==> first a state migration that {changes}; no machine is touched")
+        try:
+            migrations.migrate(target)
+        except RecoverError as error:
+            raise CliError(
+                f"the state of {stack.name} could not be migrated, and no machine changed\n{error}"
+            ) from None

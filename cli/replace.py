@@ -36,5 +36,6 @@ def run(options: argparse.Namespace) -> int:
         )
         raise CliError(f"no machine of a node {options.node} is on record in {stack.name}; {there}")
     replaced = [word for urn in known[options.node] for word in ("--replace", urn)]
+    pulumi.migrate_state(stack)
     pulumi.run(stack, "up", *replaced, *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
     return 0

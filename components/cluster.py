@@ -27,6 +27,7 @@ from components.takeover import Takeover
 from components.ways import Ways
 from machineconfig import NodeFacts
 from machineconfig.causes import Causes
+from machineconfig.secrets_source import SecretsSource
 from topology import KubeadmNode, Node
 
 
@@ -54,6 +55,25 @@ class Cluster(pulumi.ComponentResource):
         self._record = Record()
         self._bring_up = BringUp("bring-up", self._record, pulumi.ResourceOptions(parent=self))
 
+    async def unplannable_changes(self) -> list[str]:
+        """Wait for the state migrations, and describe what this update does that an update plan cannot hold."""
+        await self._bring_up.urn.future()
+        changes = {
+            "renews a client certificate": self._renewal.done,
+            "changes the endpoints of the nodes": self._ways.has_migrated,
+            # A plan records the import ID, which is a path of the process that made the plan.
+            "imports the machine secrets": self._secrets_to_import is not None,
+        }
+        return [description for description, is_due in changes.items() if is_due]
+
+    @property
+    def _secrets_to_import(self) -> SecretsSource | None:
+        """The source of the machine secrets, or None once the state has them.
+
+        After a rename, this component has no state. The applied configurations do, and they depend on the secrets.
+        """
+        return None if self._renewal.has_secrets or self._record.nodes else self._plan.secrets_source
+
     async def bring_up(self) -> None:
         """Compare with the record; make what all nodes share, add the nodes, bring them up; register the outputs.
 
@@ -67,8 +87,8 @@ class Cluster(pulumi.ComponentResource):
             Edits(self._record, self._plan, self._module.WORDS, self._plan.secrets_source),
             too_small(self._module, self._plan.topology, self._renewal.state),
         )
-        source = self._plan.secrets_source
-        if source and not (self._record.lives or self._renewal.has_secrets) and (faults := not_importable(source)):
+        source = self._secrets_to_import
+        if source and not self._record.lives and (faults := not_importable(source)):
             raise refuse(faults)
         recovery = Recovery.of(self._plan.topology, self._plan.config)
         if recovery and not self._record.lives:
@@ -120,7 +140,7 @@ class Cluster(pulumi.ComponentResource):
         plan, topology = self._plan, self._plan.topology
         child = pulumi.ResourceOptions(parent=self)
         self._talos = talos.Provider("talos", image_factory_url=topology.image_factory, opts=child)
-        first = MachineSecrets(topology, plan.secrets_source, self._talos, child)
+        first = MachineSecrets(topology, self._secrets_to_import, self._talos, child)
         self._rotation = self._rotated(first) if topology.secrets.rotations else None
         self._secrets = self._rotation or first
         # Early: its plugin starts meanwhile.

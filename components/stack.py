@@ -1,5 +1,6 @@
 """What a stack file describes: a foundation, a cluster, or both."""
 
+import os
 from types import ModuleType
 from typing import Any
 
@@ -8,6 +9,7 @@ import pulumi
 from components.cluster import Cluster
 from components.nodes.shape import Ground
 from components.plan import Plan, described, prepare, refuse
+from topology.state_check import ONLY_STATE, RESULT_PREFIX
 
 
 async def assemble(config: pulumi.Config) -> dict[str, Any]:
@@ -17,6 +19,8 @@ async def assemble(config: pulumi.Config) -> dict[str, Any]:
     plan = prepare(config, faults) if has_cluster or not has_foundation else None
     if faults:
         raise refuse(faults)
+    if os.environ.get(ONLY_STATE):
+        raise await _check_state(plan)
     stands_on = plan.topology.platform.stands_on if plan else None
     told = await _foundations().look_at(plan.topology, wanted) if plan and stands_on else None
     outputs: dict[str, Any] = {}
@@ -26,6 +30,12 @@ async def assemble(config: pulumi.Config) -> dict[str, Any]:
         outputs["foundation"] = foundation.outputs
         ground = ground or (foundation.ground if stands_on else None)
     return outputs | (await _cluster(plan, ground) if plan else {})
+
+
+async def _check_state(plan: Plan | None) -> pulumi.RunError:
+    """Run the state migrations and nothing else. Return the error that ends the run with the result."""
+    changes = await Cluster(plan, None).unplannable_changes() if plan else []
+    return pulumi.RunError(RESULT_PREFIX + " and ".join(changes) if changes else "no state migration is due")
 
 
 async def _cluster(plan: Plan, ground: Ground | None) -> dict[str, Any]:

@@ -1,7 +1,8 @@
 """``python -m engine ARGUMENTS``: pulumi on this machine, with what is missing filled in.
 
 The engine comes from PATH or is built once; a stand-in for the language host is added where there is none. Backend,
-credentials and provider plugins are the user's own. ``recover`` is added to its commands: see ``engine/recover.py``.
+credentials and provider plugins are the user's own. It adds the commands ``recover``
+(``engine/recover.py``), ``plan`` and ``apply`` (``engine/plans.py``).
 """
 
 import os
@@ -26,6 +27,14 @@ def main(arguments: Sequence[str]) -> int:
     os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")
     if arguments[:1] == ["recover"]:
         return recover.main(engine, arguments[1:])
+    if arguments and arguments[0] in ("plan", "apply"):
+        from engine import plans  # slow to import, like door
+
+        try:
+            arguments = plans.pulumi_arguments(engine, arguments)
+        except recover.RecoverError as error:
+            sys.stderr.write(f"{error}\n")
+            return 1
     if reason := messages.obstacle(engine, arguments):
         sys.stderr.write(f"{reason}\n")
         return 1

@@ -14,7 +14,7 @@ import re
 import socket
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -67,10 +67,14 @@ class Stack:
         self._folder = folder
         self.name = name
 
-    def pulumi(self, *arguments: str, given: str | None = None) -> "subprocess.CompletedProcess[str]":
+    def pulumi(
+        self, *arguments: str, given: str | None = None, variables: Mapping[str, str] | None = None
+    ) -> "subprocess.CompletedProcess[str]":
         """Run ``pulumi ARGUMENTS`` on this stack; its output may hold ciphertexts, never a secret."""
         command = [str(self._engine), *arguments, "--stack", self.name, "--non-interactive", "--color", "never"]
-        return subprocess.run(command, cwd=self._folder, input=given, capture_output=True, text=True, check=False)
+        return subprocess.run(
+            command, cwd=self._folder, env=variables, input=given, capture_output=True, text=True, check=False
+        )
 
     def deployment(self) -> dict[str, Any]:
         """Return the state, secrets encrypted."""
