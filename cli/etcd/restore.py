@@ -134,8 +134,8 @@ def _warnings(found: Living, seen: Sequence[Seen]) -> Iterator[str]:
                 " save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
             )
     yield (
-        f"etcd cannot list its members without a leader. Cluster discovery, if enabled, shows no control plane outside"
-        f" {found.stack.path.name}; if there is one, it keeps its old data, so turn it off first"
+        f"etcd cannot list its members without a leader, so a control plane that is neither in {found.stack.path.name}"
+        " nor in cluster discovery cannot be found; it would keep its old data, so turn it off first"
     )
 
 

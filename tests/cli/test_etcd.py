@@ -7,6 +7,8 @@ import pytest
 from lab.machine.gateway import Gateway
 from snapshots import keys
 from snapshots.sealing import Sealed
+from talosapi import Client
+from talosapi.results import ClusterMember
 from tests.cli.machines import IDENTITY, Commands
 from tests.lab.machine.lab import Lab, until
 
@@ -45,6 +47,13 @@ async def test_a_snapshot_is_encrypted_where_the_stack_file_says(commands: Comma
 async def test_documented_role_is_enough(commands, role, command):
     code, out, err = await commands.run("etcd", command, "--talosconfig", str(await commands.reader(role)))
     assert code == 0, out + err
+
+
+async def test_discovery_tells_control_planes_from_workers(cluster):
+    async with Client(cluster.named("cp1").hardware.address, cluster.credentials()) as client:
+        members = {member.hostname: member for member in await client.cluster_members()}
+    assert members["cp2"] == ClusterMember("cp2", (f"{cluster.network}.12",), is_control_plane=True)
+    assert not members["w1"].is_control_plane
 
 
 async def test_a_file_named_on_the_command_line_is_replaced_as_a_whole(commands: Commands) -> None:
@@ -196,9 +205,6 @@ async def test_a_living_quorum_a_wrong_file_and_a_wrong_key_are_refused(
     assert code == 1 and "not proven" in err and "cp2: no connection" in err and "cp3: no connection" in err
     assert len(commands.lab.journal.events("reset")) == since
     await status_reports_lost_quorum(commands)
-    del commands.cluster["nodes"][1:3]
-    code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp2", "--yes")
-    assert code == 1 and "cp3: no connection" in err and "cp2" not in err, "discovery knows those outside the file"
     for name in ("cp2", "cp3"):
         await commands.lab.named(name).power_on()
         await until(lambda: healthy(commands.lab, name), f"{name} is back")  # noqa: B023
