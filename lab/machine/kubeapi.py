@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
@@ -10,7 +11,7 @@ from lab.machine.gateway import EtcdError
 from lab.machine.kube_discovery import DISCOVERY
 from lab.machine.kube_tokens import SECRETS, Tokens
 from lab.machine.kubelet import API_PORT, node_ips
-from lab.machine.kubernetes_resources import STATIC_PODS
+from lab.machine.kubernetes_resources import API_SERVER, STATIC_PODS
 from lab.machine.nodes import Nodes, static_pods
 from lab.machine.pki import server_context
 from lab.machine.pods import Container
@@ -131,6 +132,13 @@ class KubeApi:
             return None
 
     async def _serve(self, request: Request) -> Answer:
+        """Add the header that the running process has a flag for. Source: ``WithHSTS`` in k8s.io/apiserver."""
+        container = self.containers.get(API_SERVER)
+        directives = dict(container.pod.flags).get("strict-transport-security-directives") if container else None
+        answer = await self._route(request)
+        return replace(answer, headers={"strict-transport-security": directives}) if directives else answer
+
+    async def _route(self, request: Request) -> Answer:
         path = request.path.partition("?")[0]
         try:
             if request.method == "PUT" and path.startswith(_NODE):

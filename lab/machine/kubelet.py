@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any
 from lab.machine import durations
 from lab.machine.documents import section
 from lab.machine.pki import client_context, issued_by
-from lab.machine.web import ask
+from lab.machine.web import Answer, ask
 from talosapi.ways import written
 
 if TYPE_CHECKING:
     from lab.machine.session import Session
+    from lab.machine.settings import Settings
 
 API_PORT = 6443
 _TRIES = 50
@@ -34,24 +35,32 @@ class Kubelet:
         session = self._session
         await session.machine.world.clock.sleep(durations.KUBELET)
         self.running = True
-        context = client_context(session.settings.accepted_kubernetes_cas)
         if self.certificate and not issued_by(self.certificate, session.settings.accepted_kubernetes_cas):
             self.certificate = b""
-        token = str(session.settings.cluster.get("token", ""))
-        while session.settings.registers_node and not self.joined:
+        if session.settings.registers_node:
+            server, answer = await self._put_node()
+            self.joined = True
+            self.certificate = self.certificate or answer.json()["certificate"].encode()
+            session.machine.record("kubelet-joined", via=server)
+
+    async def apply_labels(self, before: "Settings") -> None:
+        """Update the Node if its labels changed, without a restart. Source: Talos's controllers/k8s/node_apply.go."""
+        if self.joined and _labels(before.machine) != _labels(self._session.settings.machine):
+            await self._put_node()
+
+    async def _put_node(self) -> tuple[str, Answer]:
+        """Write the Node until an API server accepts it. Return that server and its answer."""
+        session, world = self._session, self._session.machine.world
+        context = client_context(session.settings.accepted_kubernetes_cas)
+        headers = {"Authorization": f"Bearer {session.settings.cluster.get('token', '')}"}
+        while True:
             for host, port in servers(session):
                 with contextlib.suppress(OSError, TimeoutError):
                     path = f"/api/v1/nodes/{session.hostname}"
-                    headers = {"Authorization": f"Bearer {token}"}
                     answer = await ask(host, port, context, path, method="PUT", body=node(session), headers=headers)
                     if answer.status == 200:
-                        self.joined = True
-                        self.certificate = self.certificate or answer.json()["certificate"].encode()
-                        session.machine.record("kubelet-joined", via=written(host, port))
-                        break
-            else:
-                world = session.machine.world
-                await world.clock.sleep(durations.RETRY, at_least=max(0.2, len(world.machines) / _TRIES))
+                        return written(host, port), answer
+            await world.clock.sleep(durations.RETRY, at_least=max(0.2, len(world.machines) / _TRIES))
 
     def cut(self) -> None:
         """It runs no more; whoever started ``run`` has cancelled it."""

@@ -262,6 +262,8 @@ class Session:
             *(after.os_ca, after.accepted_cas, after.cert_sans, after.hostname),
         ):
             await self.api_port.again()
+        if isinstance(self.kubelet, Kubelet):
+            await self.kubelet.apply_labels(before)
 
     def _check_kubelets_are_accepted(self) -> None:
         """The API server reloads its client CAs at once. Kubelets of control planes use their own API server."""
