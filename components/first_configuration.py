@@ -17,6 +17,8 @@ from talosapi.waiting import Patience, until_met
 from topology import Node
 
 _AUTO = "auto"
+_UNPARSABLE = "failed to parse config"
+"""Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
 _PROVIDER_MODES = {"auto": _AUTO, "reboot": _AUTO, "no_reboot": "no_reboot", "staged": "staged"}
 """The Talos provider's mode for each `rollout.applyMode`. The rollout does the reboot, because it drains first."""
 
@@ -56,7 +58,7 @@ async def leave_maintenance_mode(
         try:
             await (await fleet.anonymous(node)).apply(configuration)
         except TalosError as error:
-            if error.code is Code.INVALID_ARGUMENT:
+            if error.code is Code.INVALID_ARGUMENT or error.message.startswith(_UNPARSABLE):
                 raise
             if await ANSWERS.unmet(fleet, node):  # otherwise only the answer was lost
                 return Unmet(error.message, error.cure, "it to accept its first configuration")

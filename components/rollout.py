@@ -15,6 +15,7 @@ import pulumi
 from components.before_taking_over import BeforeTakingOver
 from components.before_upgrade import BeforeUpgrade
 from components.dead_first import remove_dead_member
+from components.dry_run import check_configuration
 from components.extension_services import configure_extensions
 from components.first_configuration import leave_maintenance_mode
 from components.lifecycle import control_planes, way_of
@@ -356,7 +357,11 @@ class Rollout:
             await leave_maintenance_mode(node, args.new_inputs, await self._credentials(), self._patience)
         elif not self._topology.move and (applied := self._applied.get(node.name)):
             await refuse_moved_images(node, applied.text, text, await self._credentials(), self._patience)
-        if self._topology.rollout.apply_mode not in _REBOOTING:
+        if (mode := self._topology.rollout.apply_mode) not in _REBOOTING:
+            if not is_new:
+                await check_configuration(
+                    node, text, ApplyMode[mode.upper()], await self._credentials(), self._patience
+                )
             return
         boots = await self._boots(node, text)
         if boots is None:

@@ -63,10 +63,22 @@ def service(message: machine_pb2.ServiceInfo) -> results.Service:
         id=message.id,
         state=message.state,
         healthy=None if message.health.unknown or not message.HasField("health") else message.health.healthy,
-        message=message.health.last_message or (events[-1].msg if events else ""),
+        message=_service_message(message),
         started=_seconds(events[starts[-1]].ts) if starts else 0.0,
         has_crashed=any("going to restart" in event.msg for event in events[starts[-1] if starts else 0 :]),
     )
+
+
+def _service_message(message: machine_pb2.ServiceInfo) -> str:
+    """Return the failed health check of a running service, and otherwise the last event without its log line.
+
+    The health message of a service that has crashed or is starting is only "service not running" or "Unknown".
+    """
+    events, health = message.events.events, message.health
+    is_failing = message.state == "Running" and not (health.healthy or health.unknown)
+    if not events or (is_failing and health.last_message):
+        return health.last_message
+    return events[-1].msg.partition(" (last log ")[0]
 
 
 def resource(message: cosi_pb2.Resource) -> results.Resource:

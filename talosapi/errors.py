@@ -17,6 +17,7 @@ _PEM = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTA
 _BOOTSTRAP_TOKEN = re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b")
 _YAML_SCALAR = re.compile(r"(!!\w+ )`[^`]*`")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
+_DIFF = re.compile(r"^--- a\n.*", re.DOTALL | re.MULTILINE)
 _LONGEST = 600
 
 _CURES = {
@@ -94,7 +95,8 @@ class NotReady(Exception):  # noqa: N818 - it is no error of the program: the ma
 
 
 def redact(text: str) -> str:
-    """Take out of a machine's text what looks like a key, a certificate or a token, and cut it to one short line."""
+    """Remove keys, certificates, tokens and configuration diffs from a machine's text, and cut it to one short line."""
+    text = _DIFF.sub("[redacted]", text)
     text = _PEM.sub("[redacted]", text)
     text = _BOOTSTRAP_TOKEN.sub("[redacted]", text)
     text = _YAML_SCALAR.sub(r"\1[redacted]", text)

@@ -62,7 +62,9 @@ async def test_auto_is_left_to_the_provider(lab):
     assert lab.events("call") == []
 
 
-async def test_invalid_configuration_is_not_retried(lab):
+@pytest.mark.parametrize("version", ["v1.12.11", "v1.13.9"])
+async def test_invalid_configuration_is_not_retried(lab, version):
+    machine = await lab.in_maintenance("a", 11, talos_version=version)
     with pytest.raises(TalosError, match="nope"):
-        await configure(lab, await lab.in_maintenance("a", 11), "staged", "machine:\n  nope: 1\n")
+        await configure(lab, machine, "staged", "machine:\n  nope: 1\n")
     assert len(lab.events("configuration-refused")) == 1

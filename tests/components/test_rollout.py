@@ -364,7 +364,7 @@ UPGRADED, EDIT = APPLIED.replace("v1", "v2"), "    env: {A: b}\n"
 async def test_only_the_name_of_another_installer_passes_without_a_turn(
     health: Health, monkeypatch: pytest.MonkeyPatch, running: object, wanted: str, is_gated: bool
 ) -> None:
-    client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running] * 2))
+    client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running] * 2), apply=AsyncMock())
     monkeypatch.setattr("talosapi.fleet.Fleet.client", AsyncMock(return_value=client))
     name, credentials = "lab-controlplane-01", pulumi.Output.from_input(Credentials(b"", b"", b""))
     record = Record({name: Applied(name, "127.0.10.11", APPLIED)})
@@ -382,7 +382,7 @@ async def test_an_apply_does_not_take_back_what_somebody_has_upgraded(
     health: Health, monkeypatch: pytest.MonkeyPatch, runs: str, is_refused: bool
 ) -> None:
     text, name = "machine:\n    kubelet:\n        image: kubelet:{}\n".format, "lab-worker-01"
-    client = SimpleNamespace(machine_configuration=AsyncMock(return_value=text(runs)))
+    client = SimpleNamespace(machine_configuration=AsyncMock(return_value=text(runs)), apply=AsyncMock())
     monkeypatch.setattr("talosapi.fleet.Fleet.client", AsyncMock(return_value=client))
     record = Record({name: Applied(name, "127.0.10.21", text("v1.35.1"))})
     common = Rollout(stack(rollout={"applyMode": "no_reboot"}), {}, pulumi.Output.from_input(NOBODY), record=record)

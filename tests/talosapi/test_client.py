@@ -197,6 +197,7 @@ async def test_a_cancelled_call_is_cancelled() -> None:
     [
         ("key -----BEGIN X-----\nabc\n-----END X----- end", "key [redacted] end"),
         ("cut -----BEGIN EC PRIVATE KEY-----\nabc", "cut [redacted]"),
+        ("needs a reboot\ndiff:\n--- a\n+++ b\n@@ -1 +1 @@\n+  PASSWORD: short\n", "needs a reboot diff: [redacted]"),
         ("token abcdef.0123456789abcdef is bad", "token [redacted] is bad"),
         ("cannot unmarshal !!str `Zm9v` into int", "cannot unmarshal !!str [redacted] into int"),
         ("secret WJsWyzGt9IKBSwmIR2GO4tVnUTTeF4SPvJpV3l9gWSA= x", "secret [redacted] x"),
