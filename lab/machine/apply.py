@@ -63,14 +63,15 @@ def _apply(session: "Session", call: Call) -> ApplyConfigurationResponse:
     if session.configured and ADMIN not in call.roles:
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
     text, settings, warnings = _checked(session, request)
-    mode, details = _mode(session, request.mode, settings)
+    mode, details = _mode(session, request.mode, text, settings)
     if request.mode != Request.TRY:
         session.try_mode.cancel()  # also when nothing else comes of it
     _note(session, settings, mode, request.dry_run)
     if request.dry_run:
-        secrets = (*session.settings.secrets(), *settings.secrets())
-        summary = f"Dry run summary:\n{details} (skipped in dry-run).\n{diff(session.text, text, secrets)}"
-        return _answer(mode, summary, ())
+        changes = diff(session.text, text) or "No changes."
+        return _answer(mode, f"Dry run summary:\n{details} (skipped in dry-run).\nConfig diff:\n\n{changes}", ())
+    if (request.mode, mode) == (Request.AUTO, Request.REBOOT):
+        details += f": {_why(session, text)}"
     _take(session, request, mode, text, settings)
     return _answer(mode, details, warnings)
 
@@ -102,7 +103,7 @@ def _rejection(session: "Session", error: RefusedError) -> GRPCError:
     return GRPCError(Status.INVALID_ARGUMENT, f"configuration validation failed: {error}")
 
 
-def _mode(session: "Session", wanted: "Mode.ValueType", settings: Settings) -> "tuple[Mode.ValueType, str]":
+def _mode(session: "Session", wanted: "Mode.ValueType", text: str, settings: Settings) -> "tuple[Mode.ValueType, str]":
     never = _minor(session) >= releases.NEVER_REBOOTS
     blocking = needs_reboot(session.settings, settings) if session.configured and not never else ()
     if session.configured and never and wanted == Request.REBOOT:
@@ -112,11 +113,9 @@ def _mode(session: "Session", wanted: "Mode.ValueType", settings: Settings) -> "
     if wanted == Request.STAGED:
         return wanted, "Staged configuration to be applied after the next reboot"
     if wanted in (Request.TRY, Request.NO_REBOOT) and blocking:
-        raise GRPCError(Status.INVALID_ARGUMENT, _why(blocking))
-    if wanted == Request.AUTO and blocking:
-        return Request.REBOOT, f"Applied configuration with a reboot: {_why(blocking)}"
-    if wanted == Request.REBOOT:
-        return wanted, "Applied configuration with a reboot"
+        raise GRPCError(Status.INVALID_ARGUMENT, _why(session, text))
+    if wanted == Request.REBOOT or (wanted == Request.AUTO and blocking):
+        return Request.REBOOT, "Applied configuration with a reboot"
     if wanted == Request.TRY:
         return wanted, "Applied configuration without a reboot\nThe config is applied in 'try' mode"
     return Request.NO_REBOOT, "Applied configuration without a reboot"
@@ -126,8 +125,8 @@ def _minor(session: "Session") -> int:
     return releases.minor(session.entry.version)
 
 
-def _why(blocking: tuple[str, ...]) -> str:
-    return f"this config change can't be applied in immediate mode\ndiff: {', '.join(blocking)}"
+def _why(session: "Session", text: str) -> str:
+    return f"this config change can't be applied in immediate mode\ndiff:\n{diff(session.text, text)}"
 
 
 def _take(

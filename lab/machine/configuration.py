@@ -67,19 +67,10 @@ def needs_reboot(before: Settings, after: Settings) -> tuple[str, ...]:
     return tuple(_differences(_rest(before), _rest(after), ""))
 
 
-def diff(before: str | None, after: str, secrets: tuple[str, ...]) -> str:
-    """What Talos answers to a dry run, with every secret taken out."""
-    lines = difflib.unified_diff(
-        (before or "").splitlines(),
-        after.splitlines(),
-        "a/machine-configuration",
-        "b/machine-configuration",
-        lineterm="",
-    )
-    text = "\n".join(lines)
-    for secret in sorted(secrets, key=len, reverse=True):
-        text = text.replace(secret, "**********")
-    return f"Config diff:\n\n{text or 'No changes.'}"
+def diff(before: str | None, after: str) -> str:
+    """Return a unified diff that shows secrets in plaintext, as Talos's pkg/machinery/config/configdiff does."""
+    lines = difflib.unified_diff((before or "").splitlines(), after.splitlines(), "a", "b", lineterm="")
+    return "".join(f"{line}\n" for line in lines)
 
 
 def _settings(configuration: Configuration) -> Settings:

@@ -54,7 +54,10 @@ async def get(call: Call) -> cosi_pb2.GetResponse:
     for resource in _resources(call):
         if resource.metadata.id == call.request.id:
             return cosi_pb2.GetResponse(resource=resource)
-    raise GRPCError(Status.NOT_FOUND, f"resource {call.request.type}({call.request.id}) doesn't exist")
+    request = call.request
+    raise GRPCError(
+        Status.NOT_FOUND, f"resource {request.type}({request.namespace}/{request.id}@undefined) doesn't exist"
+    )
 
 
 async def list_resources(call: Call) -> AsyncIterator[cosi_pb2.ListResponse]:

@@ -1,5 +1,6 @@
 """Calls that only look at a machine: version, host name, services, disks, memory, a few files."""
 
+import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping
 
@@ -12,7 +13,9 @@ from talosapi.gen import machine_pb2, storage_pb2
 from talosapi.gen.common_pb2 import Data
 
 _PATH = "/machine.MachineService"
-_CHUNK = 32 * 1024  # bytes
+_CHUNK = 1024  # bytes: the default of Talos's pkg/chunker/stream
+_DATABASE = "/var/lib/etcd/member/snap/db"
+_DIRECTORIES = ("/", "/etc", "/proc", "/var", "/var/lib")
 
 
 async def version(call: Call) -> machine_pb2.VersionResponse:
@@ -70,13 +73,16 @@ async def read(call: Call) -> AsyncIterator[Data]:
         "/proc/stat": f"cpu 0 0 0 0\nbtime {booted:.0f}\n",
     }
     database = session.machine.directory / "etcd/member/snap/db"
-    if call.request.path == "/var/lib/etcd/member/snap/db" and database.exists():
+    if call.request.path == _DATABASE and database.exists():
         content = database.read_bytes()
         for start in range(0, len(content), _CHUNK):
             yield Data(bytes=content[start : start + _CHUNK])
+            await asyncio.sleep(0)  # most clients cancel after the first message
         return
+    if call.request.path in _DIRECTORIES:
+        raise GRPCError(Status.UNKNOWN, "path must be a regular file")
     if call.request.path not in files:
-        raise GRPCError(Status.UNKNOWN, f"stat {call.request.path}: no such file or directory")
+        raise GRPCError(Status.NOT_FOUND, f"stat {call.request.path}: no such file or directory")
     yield Data(bytes=files[call.request.path].encode())
 
 

@@ -111,7 +111,9 @@ def _kubelet_spec(session: "Session") -> Iterator[Item]:
     if session.configured:
         settings = session.settings
         image, own = settings.image("kubelet"), settings.component("kubelet")
-        arguments = [f"--{name}={value}" for name, value in extra_flags(own)]
+        arguments = [
+            f"--{name}={value}" for name, value in (("hostname-override", session.hostname), *extra_flags(own))
+        ]
         digest = _digest(own, session.hostname, settings.service_subnets, settings.external_cloud_provider)
         proto = wire.message((1, image), *((2, argument) for argument in arguments), digest)
         yield Item("kubelet", proto, json.dumps({"image": image, "args": arguments}))

@@ -15,9 +15,7 @@ _PATH = "/machine.MachineService"
 
 def control_plane_only(call: Call, name: str) -> None:
     """Refuse a call that only control planes answer, in Talos's words."""
-    if not call.session.configured:
-        raise GRPCError(Status.UNIMPLEMENTED, f"machine type is not set, cannot use {name} API")
-    if not call.session.settings.is_control_plane:
+    if not (call.session.configured and call.session.settings.is_control_plane):
         raise GRPCError(Status.UNIMPLEMENTED, f"{name} is only available on control plane nodes")
 
 

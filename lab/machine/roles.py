@@ -1,4 +1,4 @@
-"""Who may call what on the machine API, as Talos has it."""
+"""Who may call what on the machine API, from the rules in Talos's pkg/system/services/machined.go."""
 
 from collections.abc import Iterable, Mapping
 
@@ -13,9 +13,9 @@ _ADMINISTER = frozenset({ADMIN})
 
 _MACHINE: Mapping[str, frozenset[str]] = {
     **dict.fromkeys(("Version", "Hostname", "Memory", "ServiceList", "Events", "Containers", "Logs"), _READ),
-    **dict.fromkeys(("EtcdMemberList", "EtcdStatus"), _READ | {ETCD_BACKUP}),
+    **dict.fromkeys(("EtcdMemberList", "EtcdStatus", "EtcdAlarmList"), _READ | {ETCD_BACKUP}),
     **dict.fromkeys(("Reboot", "Shutdown", "ServiceRestart"), _OPERATE),
-    **dict.fromkeys(("ImagePull", "EtcdAlarmList", "EtcdAlarmDisarm", "EtcdDefragment"), _OPERATE),
+    **dict.fromkeys(("ImagePull", "EtcdAlarmDisarm", "EtcdDefragment"), _OPERATE),
     "EtcdSnapshot": _OPERATE | {ETCD_BACKUP},
     "ApplyConfiguration": frozenset({ADMIN, READER}),  # readers in maintenance mode only: the call itself looks
 }

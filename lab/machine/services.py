@@ -10,6 +10,7 @@ from lab.schematic import extensions_in
 from talosapi.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
 
 if TYPE_CHECKING:
+    from lab.machine.etcd import Etcd
     from lab.machine.session import Session
 
 _CONFIGURED = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
@@ -31,12 +32,12 @@ class Service:
         """As the machine API has it; it has been like this since then, Unix time."""
         changed = Timestamp()
         changed.FromNanoseconds(int((self.started or since) * 1e9))
+        health = ServiceHealth(unknown=self.healthy is None, healthy=bool(self.healthy), last_change=changed)
         said = self.message or ("Health check successful" if self.healthy else f"Started task {self.id}")
-        health = ServiceHealth(
-            unknown=self.healthy is None,
-            healthy=bool(self.healthy),
-            last_message=said if self.healthy else self.message,
-        )
+        if self.healthy is False and self.state == "Running":
+            health.last_message, said = self.message, f"Health check failed: {self.message}"
+        elif self.healthy is False:  # only the event says why: recording controlplane-etcd-just-killed
+            health.last_message = "service not running"
         start = ServiceEvent(msg="Starting service", state="Starting", ts=changed)
         events = ServiceEvents(events=[start, ServiceEvent(msg=said, state=self.state, ts=changed)])
         return ServiceInfo(id=self.id, state=self.state, events=events, health=health)
@@ -56,7 +57,7 @@ def waiting_extensions(session: "Session") -> list[str]:
 def _services(session: "Session") -> Iterator[Service]:
     yield from (Service("containerd"), Service("machined"), Service("udevd"), Service("syslogd"))
     yield from (Service("apid"), Service("auditd"), Service("dashboard", healthy=None))
-    if not session.running:
+    if not (session.running or session.cri):  # they run on while a reboot stops the pods: recording timeline-reboot
         return
     for name in waiting_extensions(session):
         yield Service(f"ext-{name}", "Waiting", None, "Waiting for extension service config")
@@ -67,8 +68,14 @@ def _services(session: "Session") -> Iterator[Service]:
     if session.settings.is_control_plane:
         yield Service("trustd")
     if session.etcd:
-        etcd = session.etcd
-        yield Service("etcd", etcd.state, etcd.healthy if etcd.state == "Running" else None, etcd.message)
+        yield _etcd(session.etcd)
+
+
+def _etcd(etcd: "Etcd") -> Service:
+    """Health is unknown from the start of the service until its first check."""
+    was_checked = etcd.state == "Running" and not etcd.message.startswith("Started task")
+    has_crashed = "going to restart" in etcd.message
+    return Service("etcd", etcd.state, etcd.healthy if was_checked or has_crashed else None, etcd.message)
 
 
 def _kubelet(session: "Session") -> Service:

@@ -28,21 +28,23 @@ def _unmet(session: "Session") -> Iterator[tuple[str, str]]:
         yield "time", "time is not synced"
     if lacking := ", ".join(_lacking(session)):
         yield "services", lacking
-    if session.settings.is_control_plane and not (session.kubeapi and session.kubeapi.running):
-        yield "staticPods", "kube-apiserver is not ready"
-    elif failed := [container.pod.name for container in session.containers if not container.running]:
+    if failed := list(_unready_pods(session)):
         yield "staticPods", ", ".join(f"kube-system/{name}-{session.hostname} not ready" for name in failed)
     if not session.kubelet.joined:
-        yield "nodeReady", f'node "{session.hostname}" is not ready'
+        yield "nodeReady", f'node "{session.hostname}" status is not available yet'
+
+
+def _unready_pods(session: "Session") -> Iterator[str]:
+    """Yield the static pods that are not ready. One that the kubelet has not started yet does not count."""
+    serves = session.kubeapi is not None and session.kubeapi.running
+    for container in session.containers:
+        if not container.running or (container.pod.name == "kube-apiserver" and not serves):
+            yield container.pod.name
 
 
 def _lacking(session: "Session") -> Iterator[str]:
-    """What services lack; some have to be there."""
-    found = {service.id: service for service in services(session)}
-    for name, service in found.items():
-        if service.state != "Running":
-            yield f"{name} not running"
-        elif service.healthy is False:
-            yield f"{name} not healthy"
-    wanted = ("kubelet", "etcd") if session.settings.is_control_plane else ("kubelet",)
-    yield from (f"{name} not running" for name in wanted if name not in found)
+    """Yield the unhealthy services, then the required ones that do not run (Talos's runtime/machine_status.go)."""
+    running = {service.id: service for service in services(session) if service.state == "Running"}
+    yield from (f"{name} not healthy" for name, service in running.items() if service.healthy is False)
+    required = ("kubelet", "etcd", "trustd") if session.settings.is_control_plane else ("kubelet",)
+    yield from (f"{name} not running" for name in required if name not in running)
