@@ -17,8 +17,9 @@ from grpclib.client import Channel
 
 from talosapi import Client, Credentials, TalosError
 from talosapi.client import PORT
-from talosapi.gen import resources_pb2
+from talosapi.gen import machine_pb2, resources_pb2
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs, Plan
+from tests.contract.recordings import Document
 
 MAX_ANSWERS = 16
 """The number of messages that are kept of a stream."""
@@ -37,7 +38,17 @@ _HANG_TIMEOUT = 0.5  # seconds
 _DIFF = re.compile(r"^(@@ [^@]*@@).*", re.DOTALL | re.MULTILINE)
 _SECRET = re.compile(r"^\s*(?:id|key|token|secret|\w+EncryptionSecret): (\S{16,})$", re.MULTILINE)
 
-Document = dict[str, Any]
+
+class _PlainClient(Client):
+    """A client whose exchanges can be observed: one at a time, message by message, and each to its end."""
+
+    async def _if_etcd_runs(self, call):
+        return await call
+
+    async def etcd_snapshot(self, *, timeout=60.0):
+        request = machine_pb2.EtcdSnapshotRequest()
+        async for message in self._connection.stream(self._machine.EtcdSnapshot, request, timeout):
+            yield message.bytes
 
 
 async def record(
@@ -67,7 +78,7 @@ async def record(
 
     async def make(role: str, name: str, inputs: Inputs) -> Document:
         credentials = None if role == ANONYMOUS else credentials_by_role[role]
-        async with Client(address, credentials, port=port, timeout=inputs.timeout) as client:
+        async with _PlainClient(address, credentials, port=port, timeout=inputs.timeout) as client:
             started = time.monotonic()
             wire = await _capture(client, name, inputs)
             return {"call": name, "as": role, "seconds": round(time.monotonic() - started, 1), "wire": wire}

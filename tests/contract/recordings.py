@@ -1,0 +1,39 @@
+"""Find and read the recordings of real Talos: one folder per minor version in `recorded/`."""
+
+import json
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from tests.contract.calls import PLANS
+
+FOLDER = Path(__file__).with_name("recorded")
+HANG, UNTRUSTED, CLOSED = "no answer", "certificate not trusted", "connection closed"
+"""The outcomes of an exchange without a gRPC status."""
+
+Document = dict[str, Any]
+
+
+def find(pattern: str) -> list[str]:
+    """Return the names of the matching recordings of all versions, such as `v1.13/maintenance`."""
+    return [f"{path.parent.name}/{path.stem}" for path in sorted(FOLDER.glob(f"*/{pattern}.json"))]
+
+
+STATES = [name for name in find("*") if name.partition("/")[2] in PLANS]
+
+
+@cache
+def load(name: str) -> Document:
+    """Return a recording."""
+    return json.loads((FOLDER / f"{name}.json").read_text())
+
+
+def outcome(exchange: Document) -> str:
+    """Return the status code of an exchange, or why it has none. A stream that the client abandoned counts as OK."""
+    if "transport" not in exchange:
+        return exchange.get("code", "OK")
+    transport = exchange["transport"]
+    # A server resets the stream when the deadline that the client sent has passed.
+    if transport.startswith(("TimeoutError", "DEADLINE_EXCEEDED")) or "Stream reset by remote" in transport:
+        return HANG
+    return UNTRUSTED if "certificate" in transport.lower() else CLOSED

@@ -1,0 +1,66 @@
+"""The simulator, in each recorded state and for each recorded role, answers as real Talos did."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import pytest
+import pytest_asyncio
+
+from tests.contract.differences import DIFFERENCES
+from tests.contract.facts import facts
+from tests.contract.phases import recorded_phases
+from tests.contract.recordings import STATES, find, load
+from tests.contract.walk import Walk
+from tests.lab.machine.lab import etcd, running
+
+
+class Mismatch(NamedTuple):
+    recording: str
+    call: str
+    role: str
+    path: str
+    real: object
+    simulated: object
+
+    def is_covered_by(self, difference):
+        return difference.covers(self.recording, self.call, self.path)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def simulated(tmp_path_factory):
+    """The simulator's counterpart of each recording, by name. One cluster serves all recordings of a version."""
+    counterparts = {}
+    for folder in sorted({name.partition("/")[0] for name in STATES}):
+        async for lab in running(tmp_path_factory.mktemp(folder), etcd()):
+            walk = Walk(lab, folder)
+            await walk.run()
+            counterparts |= walk.recordings | walk.timelines
+    return counterparts
+
+
+def mismatches(name, simulated) -> Iterator[Mismatch]:
+    for real_call, simulated_call in zip(load(name)["calls"], simulated[name]["calls"], strict=True):
+        real, ours = facts(real_call), facts(simulated_call)
+        for path in sorted(real.keys() | ours.keys()):
+            if real.get(path) != ours.get(path):
+                yield Mismatch(name, real_call["call"], real_call["as"], path, real.get(path), ours.get(path))
+
+
+@pytest.mark.parametrize("name", STATES)
+def test_simulator_answers_as_recorded(name, simulated):
+    unlisted = [
+        f"{each.call} as {each.role}: {each.path}: Talos has {each.real!r}, the simulator {each.simulated!r}"
+        for each in mismatches(name, simulated)
+        if not any(map(each.is_covered_by, DIFFERENCES))
+    ]
+    assert not unlisted, "\n".join(unlisted)
+
+
+def test_every_listed_difference_still_occurs(simulated):
+    found = [mismatch for name in STATES for mismatch in mismatches(name, simulated)]
+    assert [listed for listed in DIFFERENCES if not any(each.is_covered_by(listed) for each in found)] == []
+
+
+@pytest.mark.parametrize("name", [*find("timeline-reboot"), *find("timeline-reset-graceful")])
+def test_simulator_goes_through_the_recorded_phases(name, simulated):
+    assert simulated[name] == recorded_phases(name)

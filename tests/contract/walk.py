@@ -1,0 +1,179 @@
+"""Walk one simulated cluster through the recorded states, and record it as real Talos was recorded."""
+
+import itertools
+import re
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from lab.machine import Machine
+from lab.registry import Registry
+from machinery import client_certificate
+from talosapi import Client, Credentials, TalosError
+from talosapi.results import Stage
+from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
+from tests.contract.phases import DOWN, MAINTENANCE, Phase, observe_phase, recorded_phases
+from tests.contract.recorder import record
+from tests.contract.recordings import HANG, STATES, Document, find, load, outcome
+from tests.lab.machine.lab import Lab, at_rest, until
+
+_TIMEOUT = 60.0  # seconds
+(_SCHEMATIC,) = Registry().schematics
+
+
+class Walk:
+    """Three control planes and a worker that run the Talos version of one folder of recordings."""
+
+    def __init__(self, lab: Lab, folder: str) -> None:
+        self.recordings: dict[str, Document] = {}
+        """The simulator's recordings, by the names of the real ones."""
+        self.timelines: dict[str, list[Phase]] = {}
+        """The phases that the simulator went through, by the names of the real timelines."""
+        self._lab = lab
+        self._folder = folder
+        self._version = _recorded_version(folder)
+        self._installer = f"factory.talos.dev/metal-installer/{_SCHEMATIC}:{self._version}"
+        self._credentials = {role: _credentials(lab, role) for role in (ADMIN, OPERATOR, READER, ETCD_BACKUP)}
+
+    async def run(self) -> None:
+        """Record every state that the folder has."""
+        first, second, third, worker = [
+            await self._lab.in_maintenance(name, octet, talos_version=self._version, schematic=_SCHEMATIC)
+            for name, octet in {"cp-1": 11, "cp-2": 12, "cp-3": 13, "w-1": 21}.items()
+        ]
+        await self._first_control_plane(first)
+        await self._join(second, third, worker)
+        await self._record("controlplane-healthy", first)
+        await self._record("worker-healthy", worker)
+        await self._follow("timeline-reboot", second, Client.reboot)
+        reset = partial(Client.reset, reboot=True, labels=("STATE", "EPHEMERAL"))
+        await self._follow("timeline-reset-graceful", third, reset)
+        await self._lose_etcd(first, second, third)
+
+    async def _first_control_plane(self, machine: Machine) -> None:
+        if not await self._record("maintenance", machine):  # its last call applies the configuration
+            await self._configure(machine)
+        await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet runs")
+        await until(partial(self._etcd_is, machine, "Preparing"), "etcd waits for the bootstrap")
+        if await self._record("controlplane-before-bootstrap", machine):  # its last call asks for a recovery
+            await until(partial(self._etcd_is, machine, "Failed"), "the recovery fails")
+            await self._record("controlplane-bootstrap-recover-without-snapshot", machine)
+        await self._lab.bootstrap(machine)
+
+    async def _join(self, second: Machine, third: Machine, worker: Machine) -> None:
+        await self._configure(second)
+        await self._configure(worker)
+        await until(lambda: at_rest(second) and self._lab.events("etcd-voting"), "two voting members")
+        self._lab.faults.set(third.name, "etcd-behind")
+        await self._configure(third)
+        await until(partial(self._is_settled_learner, third), "a learner on a node that is ready")
+        await self._record("controlplane-learner", third)
+        self._lab.faults.clear(third.name, "etcd-behind")
+        await self._until_all_are_ready()
+
+    async def _lose_etcd(self, first: Machine, second: Machine, third: Machine) -> None:
+        kill = third.session.etcd.process.kill
+        with self._lab.clock.held():  # the service does not restart
+            await self._record("controlplane-etcd-killed-during-snapshot", third, during_snapshot=kill)
+            await kill()
+            await until(partial(self._etcd_is, third, "Waiting"), "etcd waits for its restart")
+            await self._record("controlplane-etcd-just-killed", third)
+        await second.power_off()
+        await third.power_off()
+        await until(partial(self._has_lost_quorum, first), "the loss of the quorum")
+        await self._record("controlplane-quorum-lost", first)
+
+    async def _record(
+        self, state: str, machine: Machine, during_snapshot: Callable[[], Awaitable[object]] | None = None
+    ) -> bool:
+        """Make the calls of the real recording; return whether there is one."""
+        name = f"{self._folder}/{state}"
+        if name not in STATES:
+            return False
+        outcomes = [((call["as"], call["call"]), outcome(call["wire"][-1])) for call in load(name)["calls"]]
+        self.recordings[name] = await record(
+            state,
+            machine.hardware.address,
+            self._credentials,
+            Inputs(self._configuration(machine), self._installer, _TIMEOUT, during_snapshot),
+            machine="simulator",
+            plan=tuple(step for step, _ in outcomes),
+            hanging=[step for step, code in outcomes if code == HANG],
+        )
+        return True
+
+    async def _follow(self, timeline: str, machine: Machine, start: Callable[[Client], Awaitable[object]]) -> None:
+        """Start a reboot or a reset, and observe the machine while a fault holds it in each recorded phase in turn."""
+        name = f"{self._folder}/{timeline}"
+        if name not in find(timeline):
+            return
+        faults, observe = self._lab.faults, partial(observe_phase, machine.hardware.address, self._credentials[ADMIN])
+
+        async def has_reached(stage: str) -> bool:
+            if stage == "running":
+                return await self._is_ready(machine)
+            return machine.stage == "hangs" if stage == DOWN else (await observe()).stage == stage
+
+        phases = self.timelines[name] = [await observe()]
+        for before, phase in itertools.pairwise(recorded_phases(name)):
+            faults.clear(machine.name)
+            if phase.stage == DOWN:
+                faults.set(machine.name, "never-back")
+            elif phase.stage not in (MAINTENANCE, "running"):
+                faults.set(machine.name, "hangs", stage=Stage[phase.stage.upper()].value)
+            if len(phases) == 1:
+                await self._query(machine, start)
+            elif before.stage == MAINTENANCE:
+                await self._configure(machine)
+            await until(partial(has_reached, phase.stage), f"{name}: {phase.stage} follows {before.stage}")
+            phases.append(await observe())
+        faults.clear(machine.name)
+        await self._until_all_are_ready()
+
+    async def _until_all_are_ready(self) -> None:
+        for machine in self._lab.world.machines.values():
+            await until(partial(self._is_ready, machine), f"{machine.name} is ready")
+
+    def _configuration(self, machine: Machine) -> str:
+        role = "controlplane" if machine.name.startswith("cp") else "worker"
+        return self._lab.configuration(machine.name, role, f"machine:\n  install:\n    image: {self._installer}\n")
+
+    async def _configure(self, machine: Machine) -> None:
+        await self._lab.apply(machine, self._configuration(machine))
+
+    async def _query(self, machine: Machine, query: Callable[[Client], Awaitable]):
+        """Return the result of a query as an administrator, or None if it fails."""
+        try:
+            async with Client(machine.hardware.address, self._credentials[ADMIN]) as client:
+                return await query(client)
+        except TalosError:
+            return None
+
+    async def _etcd_is(self, machine: Machine, state: str) -> bool:
+        etcd = (await self._query(machine, Client.services) or {}).get("etcd")
+        return etcd is not None and etcd.state == state
+
+    async def _is_ready(self, machine: Machine) -> bool:
+        status = await self._query(machine, Client.machine_status)
+        return status is not None and status.ready and at_rest(machine)
+
+    async def _is_settled_learner(self, machine: Machine) -> bool:
+        if not (machine.session and machine.session.kubelet.joined and "learner" in machine.session.etcd.message):
+            return False
+        status = await self._query(machine, Client.etcd_status)
+        return bool(status and status.leader and status.storage_version)
+
+    async def _has_lost_quorum(self, machine: Machine) -> bool:
+        status = await self._query(machine, Client.etcd_status)
+        return status is not None and not status.leader and not machine.session.etcd.healthy
+
+
+def _recorded_version(folder: str) -> str:
+    """Return the patch version that the recordings name, or else the first one."""
+    descriptions = " ".join(load(name)["machine"] for name in STATES if name.startswith(f"{folder}/"))
+    named = re.search(rf"{re.escape(folder)}\.\d+", descriptions)
+    return named[0] if named else f"{folder}.0"
+
+
+def _credentials(lab: Lab, role: str) -> Credentials:
+    pair = client_certificate(lab.secrets.os, role)
+    return Credentials(*(pem.encode() for pem in (lab.secrets.os.crt, pair.crt, pair.key)))
