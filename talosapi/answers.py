@@ -91,7 +91,9 @@ def resource(message: cosi_pb2.Resource) -> results.Resource:
 def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[results.Container, ...]:
     """Return the containers of pods, without their sandboxes."""
     return tuple(
-        results.Container(info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING)
+        results.Container(
+            info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING, info.pid
+        )
         for info in messages
         if info.id != info.pod_id
     )

@@ -9,6 +9,8 @@ from talosapi.client import Client
 from talosapi.errors import TalosError
 from talosapi.fleet import Fleet, Machine
 
+_START_TIME = 19  # field 22 of /proc/PID/stat, counted from the one after the command
+_TICKS = 100  # per second
 CURE = "fix its time: its hardware clock must be about right and it must reach its time servers, see machine.time"
 
 
@@ -21,11 +23,21 @@ def told(machine: datetime | None) -> str:
 async def of_machine(client: Client) -> datetime | None:
     """Return the machine's time, None when it does not tell: Linux keeps the moment of the boot and the time since."""
     try:
-        stat, uptime = await client.read("/proc/stat"), await client.read("/proc/uptime")
-        booted = next(line.split()[1] for line in stat.splitlines() if line.startswith(b"btime "))
-        return datetime.fromtimestamp(int(booted) + float(uptime.split()[0]), UTC)
-    except (TalosError, StopIteration, ValueError, IndexError, OverflowError, OSError):
+        booted, uptime = await _boot_time(client), await client.read("/proc/uptime")
+        return datetime.fromtimestamp(booted + float(uptime.split()[0]), UTC)
+    except (TalosError, ValueError, IndexError, OverflowError, OSError):
         return None
+
+
+async def of_process(client: Client, pid: int) -> float:
+    """Return when a process started, as Unix time on the machine's clock, up to a second early; raises TalosError."""
+    fields = (await client.read(f"/proc/{pid}/stat")).rpartition(b")")[2].split()
+    return await _boot_time(client) + int(fields[_START_TIME]) / _TICKS
+
+
+async def _boot_time(client: Client) -> int:
+    words = (await client.read("/proc/stat")).split()
+    return int(words[words.index(b"btime") + 1])
 
 
 async def of_certificate(fleet: Fleet, machine: Machine) -> str | None:

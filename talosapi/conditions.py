@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 
-from talosapi import clocks, kubelet, kubernetes, static_pods
+from talosapi import clocks, kubelet, kubernetes, static_pods, user_pods
 from talosapi.errors import Code, CredentialsError, TalosError
 from talosapi.fleet import Fleet, Machine
 from talosapi.results import EtcdMember, MachineStatus, Service, Stage
@@ -209,12 +209,13 @@ ETCD = Condition("etcd to be healthy", _etcd_healthy)
 KUBERNETES = Condition("the Kubernetes API on it to be ready", _kubernetes_ready)
 KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)
 STATIC_PODS = Condition("its static pods to be ready", static_pods.unmet)
+USER_PODS = Condition("its changed static pods to run", user_pods.unmet)
 
-SERVES = (KUBELET, STATIC_PODS, KUBERNETES)
+SERVES = (KUBELET, USER_PODS, STATIC_PODS, KUBERNETES)
 """A control plane runs Kubernetes with its current configuration. The order matters: /readyz is asked last, when the
 old API server is known to be gone."""
 
-WORKER = (ANSWERS, TIME, BOOTED, KUBELET)
+WORKER = (ANSWERS, TIME, BOOTED, KUBELET, USER_PODS)
 """What a worker must do to be healthy."""
 
 

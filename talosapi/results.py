@@ -196,6 +196,7 @@ class Container:
     id: str
     image: str
     running: bool
+    pid: int
 
     @property
     def path(self) -> str:

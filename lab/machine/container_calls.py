@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 from grpclib import GRPCError, Status
 
 from lab.machine.dispatch import Call, Implementation
+from lab.machine.documents import section
 from lab.machine.pods import Container
+from lab.machine.user_pods import UserPod, name_of
 from talosapi.gen import common_pb2, machine_pb2
 
 if TYPE_CHECKING:
@@ -24,6 +26,7 @@ async def containers(call: Call) -> machine_pb2.ContainersResponse:
     if (call.request.namespace, call.request.driver) != (_NAMESPACE, common_pb2.CRI):
         raise GRPCError(Status.UNIMPLEMENTED, "only the containers of Kubernetes are simulated")
     found = [info for container in call.session.containers for info in _listed(call.session, container)]
+    found += [info for pod in call.session.user_pods.started.values() for info in _of_user(call.session, pod)]
     return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=found)])
 
 
@@ -55,11 +58,28 @@ async def restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
 
 def _listed(session: "Session", container: Container) -> Iterator[machine_pb2.ContainerInfo]:
     path = _path(session, container)
-    pod = path.partition(":")[0]
-    yield machine_pb2.ContainerInfo(namespace=_NAMESPACE, id=pod, pod_id=pod, name=pod, status="SANDBOX_READY")
-    status = "CONTAINER_RUNNING" if container.running else "CONTAINER_EXITED"
-    name, image = container.pod.name, container.pod.image
-    yield machine_pb2.ContainerInfo(namespace=_NAMESPACE, id=path, pod_id=pod, name=name, image=image, status=status)
+    yield _sandbox(path.partition(":")[0])
+    yield _container(path, container.pod.image, running=container.running)
+
+
+def _of_user(session: "Session", pod: UserPod) -> Iterator[machine_pb2.ContainerInfo]:
+    name = f"{name_of(pod.manifest)}-{session.hostname}"
+    yield _sandbox(name)
+    for spec in section(pod.manifest.get("spec")).get("containers") or ():
+        path = f"{name}:{spec.get('name')}:{pod.pid:012x}"
+        yield _container(path, spec.get("image", ""), running=pod.running, pid=pod.pid)
+
+
+def _sandbox(pod: str) -> machine_pb2.ContainerInfo:
+    return machine_pb2.ContainerInfo(namespace=_NAMESPACE, id=pod, pod_id=pod, name=pod, status="SANDBOX_READY")
+
+
+def _container(path: str, image: str, *, running: bool, pid: int = 0) -> machine_pb2.ContainerInfo:
+    pod, name, _ = path.split(":")
+    status = "CONTAINER_RUNNING" if running else "CONTAINER_EXITED"
+    return machine_pb2.ContainerInfo(
+        namespace=_NAMESPACE, id=path, pod_id=pod, name=name, image=image, status=status, pid=pid
+    )
 
 
 def _path(session: "Session", container: Container) -> str:

@@ -1,6 +1,7 @@
 """Calls that only look at a machine: version, host name, services, disks, memory, a few files."""
 
 import asyncio
+import math
 import time
 from collections.abc import AsyncIterator, Mapping
 
@@ -66,12 +67,14 @@ async def disks(call: Call) -> storage_pb2.DisksResponse:
 async def read(call: Call) -> AsyncIterator[Data]:
     """The few files that tools ask for; anything else is not there."""
     session = call.session
-    booted = time.time() + session.machine.fault_value("clock-skew", "seconds") - session.uptime
+    booted = int(session.started)  # the kernel's clock is real time, as that of certificates and resources is
     files = {
         "/proc/sys/kernel/random/boot_id": f"{session.boot_id}\n",
-        "/proc/uptime": f"{session.uptime:.2f} 0.00\n",
-        "/proc/stat": f"cpu 0 0 0 0\nbtime {booted:.0f}\n",
+        "/proc/uptime": f"{time.time() - booted:.2f} 0.00\n",
+        "/proc/stat": f"cpu 0 0 0 0\nbtime {booted + session.machine.fault_value('clock-skew', 'seconds'):.0f}\n",
     }
+    for pod in session.user_pods.started.values():
+        files[f"/proc/{pod.pid}/stat"] = f"{pod.pid} (pod) S{' 0' * 18} {math.ceil((pod.started - booted) * 100)} 0\n"
     database = session.machine.directory / "etcd/member/snap/db"
     if call.request.path == _DATABASE and database.exists():
         content = database.read_bytes()

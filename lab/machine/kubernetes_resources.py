@@ -61,7 +61,11 @@ def _digest(*settings: object) -> tuple[int, str]:
 
 
 def _struct(name: str, key: str, content: dict[str, Any]) -> Item:
-    return Item(name, wire.message((1, ParseDict(content, Struct()).SerializeToString())), json.dumps({key: content}))
+    return Item(
+        name,
+        wire.message((1, ParseDict(content, Struct()).SerializeToString(deterministic=True))),
+        json.dumps({key: content}),
+    )
 
 
 def _is_control_plane(session: "Session") -> bool:
@@ -137,6 +141,8 @@ def _nodename(session: "Session") -> Iterator[Item]:
 def _static_pods(session: "Session") -> Iterator[Item]:
     for name, pod in session.static_pods.rendered.items():
         yield _struct(name, "pod", pod.manifest)
+    for name, manifest in session.user_pods.rendered.items():
+        yield _struct(name, "pod", json.loads(json.dumps(manifest, default=str)))
 
 
 def _static_pod_statuses(session: "Session") -> Iterator[Item]:

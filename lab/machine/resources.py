@@ -148,8 +148,9 @@ _MEMBER = (
     *(("OS", "{.operatingSystem}"), ("Addresses", "{.addresses}")),
 )
 
+MACHINE_CONFIGS = Kind("MachineConfigs.config.talos.dev", "config", ("mc",), _machine_config, sensitive=True)
 KINDS: tuple[Kind, ...] = (
-    Kind("MachineConfigs.config.talos.dev", "config", ("mc",), _machine_config, sensitive=True),
+    MACHINE_CONFIGS,
     Kind("MachineTypes.config.talos.dev", "config", ("mt",), _machine_type, columns=(("Type", "{@}"),)),
     Kind("MachineStatuses.runtime.talos.dev", "runtime", ("ms",), _machine_status, columns=_STATUS),
     Kind("ExtensionStatuses.runtime.talos.dev", "runtime", ("extensions",), _extensions, columns=_EXTENSION),

@@ -19,13 +19,16 @@ from lab.machine.kubernetes.cloud_controller import CloudController
 from lab.machine.kubernetes.control_plane import ControlPlane
 from lab.machine.kubernetes.host import TalosHost
 from lab.machine.kubernetes.kubelet import PodlessKubelet
+from lab.machine.kubernetes_resources import RENDERED_PODS, versions
 from lab.machine.pki import issued_by
 from lab.machine.pods import Container
 from lab.machine.resource import Versions
+from lab.machine.resources import MACHINE_CONFIGS
 from lab.machine.session_ends import REBOOT, SHUTDOWN
 from lab.machine.settings import Settings
 from lab.machine.static_pods import StaticPods
 from lab.machine.try_mode import TryMode
+from lab.machine.user_pods import UserPods
 from lab.machine.vip import SharedAddress
 from talosapi.gen.machine_pb2 import MachineStatusEvent
 
@@ -62,11 +65,11 @@ class Session:
         self._configured = asyncio.Event()
         self.versions = Versions()
         self.started = time.time()
-        self._born = machine.world.clock.now()
         self._tasks: set[asyncio.Task[None]] = set()
         self._services: list[asyncio.Task[None]] = []
         self.try_mode = TryMode(self)
         self.static_pods = StaticPods(self)
+        self.user_pods = UserPods(self)
         self.kubelet_service = KubeletService(self)
 
     @property
@@ -92,11 +95,6 @@ class Session:
     def addresses(self) -> tuple[str, ...]:
         """All that it answers on: that one, and those of the other family that the configuration gives it."""
         return (self.address, *(each for each in self.settings.addresses if (":" in each) != (":" in self.address)))
-
-    @property
-    def uptime(self) -> float:
-        """Simulated seconds since this boot."""
-        return self.machine.world.clock.now() - self._born
 
     @property
     def containers(self) -> list[Container]:
@@ -242,6 +240,9 @@ class Session:
             self.start_service(service)
 
     def _reconcile(self) -> None:
+        self.user_pods.reconcile()
+        for kind in (MACHINE_CONFIGS, RENDERED_PODS):  # in this order: clients compare when they changed
+            versions(self, kind)
         self.static_pods.reconcile()
         self.kubelet_service.reconcile()
 

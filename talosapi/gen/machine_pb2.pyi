@@ -711,12 +711,14 @@ class ContainerInfo(_message.Message):
     NAMESPACE_FIELD_NUMBER: _builtins.int
     ID_FIELD_NUMBER: _builtins.int
     IMAGE_FIELD_NUMBER: _builtins.int
+    PID_FIELD_NUMBER: _builtins.int
     STATUS_FIELD_NUMBER: _builtins.int
     POD_ID_FIELD_NUMBER: _builtins.int
     NAME_FIELD_NUMBER: _builtins.int
     namespace: _builtins.str
     id: _builtins.str
     image: _builtins.str
+    pid: _builtins.int
     status: _builtins.str
     pod_id: _builtins.str
     name: _builtins.str
@@ -726,13 +728,14 @@ class ContainerInfo(_message.Message):
         namespace: _builtins.str = ...,
         id: _builtins.str = ...,
         image: _builtins.str = ...,
+        pid: _builtins.int = ...,
         status: _builtins.str = ...,
         pod_id: _builtins.str = ...,
         name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "image", b"image", "name", b"name", "namespace", b"namespace", "pod_id", b"pod_id", "status", b"status"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "image", b"image", "name", b"name", "namespace", b"namespace", "pid", b"pid", "pod_id", b"pod_id", "status", b"status"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -155,6 +155,27 @@ async def test_gate_waits_for_a_kubelet_that_is_about_to_restart(cluster, monkey
     await revert(worker)
 
 
+async def test_gate_waits_for_the_new_instance_of_a_static_pod_of_the_user(cluster):
+    def pods(image):
+        spec = {"containers": [{"name": "proxy", "image": image}]}
+        return json.dumps({"machine": {"pods": [{"kind": "Pod", "metadata": {"name": "edge"}, "spec": spec}]}})
+
+    worker = Node(cluster, "w1")
+    await worker.passes_gate()
+    for image, problem in (("proxy:1", "is not running"), ("proxy:2", "has not restarted")):
+        with cluster.clock.held():
+            await worker.apply(pods(image))
+            assert f"container proxy of the static pod default/edge {problem}" in (await worker.unmet()).seen
+        await worker.passes_gate()
+        (pod,) = worker.simulated.session.user_pods.started.values()
+        assert pod.manifest["spec"]["containers"][0]["image"] == image
+    pod.running = False
+    assert "is not running" in (await worker.unmet()).seen
+    await worker.apply(pods("proxy:2"), "machine: {sysctls: {vm.swappiness: '10'}}")
+    assert await worker.unmet() is None, "a pod that the last apply left alone holds nothing up"
+    await revert(worker)
+
+
 @pytest.mark.parametrize(("age", "pending"), [(1, True), (3600, False), (-3600, False)])
 async def test_a_stepped_clock_does_not_make_an_old_change_pending(node, age, pending):
     changed = datetime.now().timestamp() - age
