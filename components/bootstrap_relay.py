@@ -6,6 +6,7 @@ could record that. The relay is between the provider and the machine for this on
 
 import ssl
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 import pulumi
 from cryptography.hazmat.primitives.asymmetric import ed25519
@@ -49,13 +50,15 @@ class BootstrapRelay:
         self._authority = authority
         self._patience = Patience(timeout=topology.rollout.timeout, report=pulumi.log.info)
 
-    def endpoint(self) -> pulumi.Output[str | None]:
-        """Return where the provider reaches the relay; None at preview, where nothing is served."""
-        return pulumi.Output.from_input(self._serve())
+    def endpoint(self) -> pulumi.Output[str]:
+        """Return where the provider reaches the relay.
 
-    async def _serve(self) -> str | None:
-        if pulumi.runtime.is_dry_run():
-            return None
+        A preview serves nothing. The value is then unknown, not absent, so that an update plan allows any port.
+        """
+        endpoint: Any = pulumi.UNKNOWN if pulumi.runtime.is_dry_run() else self._serve()
+        return pulumi.Output.from_input(endpoint)
+
+    async def _serve(self) -> str:
         authority = await self._authority.future()
         assert authority is not None  # noqa: S101 - known in an update, like every output of the secrets
         self._server = Server([self], status_details_codec=NoDetails())

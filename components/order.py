@@ -5,7 +5,7 @@ a hook: a waiting hook holds one of the engine's few steps at a time (`--paralle
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import pulumi
 
@@ -19,7 +19,7 @@ ByNode = Mapping[str, pulumi.Resource]
 
 
 class Order:
-    """Owns what the changes of one run depend on. A preview waits for nothing."""
+    """Owns what the changes of one run depend on. A preview asks no machine."""
 
     def __init__(
         self, plan: Plan, rollout: Rollout, record: Record, configurations: Mapping[str, pulumi.Output[str]]
@@ -53,22 +53,22 @@ class Order:
                 await self._queue_for_upgrade(node, earlier, until=last[node.name])
             return list(earlier)
 
-        return self._waiting(dependencies, earlier)
+        return list(earlier) if pulumi.runtime.is_dry_run() else pulumi.Output.from_input(dependencies())
 
     def configuration(self, node: Node, *earlier: pulumi.Resource) -> Dependencies:
         """Return what an apply depends on.
 
         Kubernetes only where it changes: otherwise a machine that joins again would wait for the releases of others,
-        and one of these for it.
+        and one of these for it. A preview returns the same resources, because an update plan records them.
         """
 
         async def dependencies() -> Sequence[pulumi.Resource]:
-            if await self._follows_control_planes(node):
+            if not pulumi.runtime.is_dry_run() and await self._follows_control_planes(node):
                 await self._control_planes_have(self._applied)
                 await self._queue_for_change(node, earlier)
             return [*earlier, self._kubernetes] if self._kubernetes and await self._moves() else list(earlier)
 
-        return self._waiting(dependencies, earlier)
+        return pulumi.Output.from_input(dependencies())
 
     async def _follows_control_planes(self, node: Node) -> bool:
         """A worker of a living cluster does. Where the control planes do not say whether it lives, the state does."""
@@ -98,12 +98,6 @@ class Order:
             await _made(earlier)
             await self._rollout.let_the_sick_go_first(node, upgrade=False)
 
-    @staticmethod
-    def _waiting(
-        dependencies: Callable[[], Awaitable[Sequence[pulumi.Resource]]], earlier: Sequence[pulumi.Resource]
-    ) -> Dependencies:
-        return list(earlier) if pulumi.runtime.is_dry_run() else pulumi.Output.from_input(dependencies())
-
     async def _moves(self) -> bool:
         """Look once a run whether a machine that is there gets another image of Kubernetes."""
         if self._moving is None:
@@ -113,9 +107,14 @@ class Order:
     async def _look(self) -> bool:
         for name, configuration in self._configurations.items():
             has = self._record.runs(name)
-            if has and has != kubernetes_images(await configuration.future() or ""):
+            if has and self._images_differ(has, await configuration.future()):
                 return True
         return False
+
+    def _images_differ(self, running: Mapping[str, str], configuration: str | None) -> bool:
+        if configuration is None:  # unknown in a preview, such as before a rotation
+            return any(f":{self._plan.topology.versions.kubernetes}" not in image for image in running.values())
+        return running != kubernetes_images(configuration)
 
 
 async def _made(resources: Iterable[pulumi.Resource]) -> None:

@@ -7,12 +7,15 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from pulumi.runtime import rpc
 
 from components.order import Order
 from components.record import Record, Running
 from machineconfig.plan import unchecked_plan
+from tests.components.mocked import requests
 from tests.components.test_rollout import settle, stack
 from tests.stack.rehearsal import CHECKOUT
+from tests.stack.small import small
 
 
 async def test_two_batches_are_let_in_and_a_machine_that_was_replaced_does_not_queue() -> None:
@@ -52,3 +55,25 @@ async def test_a_worker_waits_for_control_planes_that_were_too_slow_to_say_that_
     assert worker.done() is not waits
     made.set()
     await asyncio.wait_for(worker, 60)
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+@pytest.mark.parametrize("upgrades", [True, False])
+async def test_preview_has_the_dependency_on_kubernetes_that_the_update_has(upgrades, is_known, monkeypatch):
+    plan, _ = unchecked_plan(stack(), CHECKOUT / "patches")
+    node, wanted = plan.topology.controlplanes[0], f"kubelet:{plan.topology.versions.kubernetes}"
+    record = Record(
+        nodes={node.name: None}, kubernetes={node.name: {"kubelet": "kubelet:v1.1.1" if upgrades else wanted}}
+    )
+    text = f"machine:\n    kubelet:\n        image: {wanted}\n"
+    for is_preview in (True, False):
+        monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda is_preview=is_preview: is_preview)
+        configuration = pulumi.Output.from_input(pulumi.UNKNOWN if is_preview and not is_known else text)
+        order = Order(plan, AsyncMock(), record, {node.name: configuration})
+        order.kubernetes_is("kubernetes")
+        dependencies = await pulumi.Output.from_input(order.configuration(node)).future()
+        assert dependencies == (["kubernetes"] if upgrades else [])
+
+
+def test_preview_leaves_the_endpoint_of_the_bootstrap_open_for_an_update_plan():
+    assert requests(small("bare-metal"), preview=True)["Bootstrap", "bootstrap"].object["endpoint"] == rpc.UNKNOWN

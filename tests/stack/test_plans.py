@@ -71,12 +71,15 @@ def is_renewed(lab):
 
 def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
     label_worker(lab, "first")
+    lab.topology["versions"]["kubernetes"] = "v1.36.3"  # an upgrade adds dependencies, which the plan must have too
+    lab.write()
     pipeline(lab, "plan")
     plans = json.loads((lab.run.project / "plan-lab.json").read_text())["resourcePlans"]
     assert [plan["steps"] for urn, plan in plans.items() if urn.endswith(":Secrets::machine-secrets")] == [["same"]]
     pipeline(lab, "apply")
     configuration = lab.configurations()[WORKER]
     assert "example.net/planned: first" in configuration and BUNDLE.trustd_token in configuration
+    assert "kubelet:v1.36.3" in configuration
 
 
 def test_apply_renews_an_aged_state_and_changes_only_the_planned_node(lab):
