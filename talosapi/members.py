@@ -151,7 +151,8 @@ class Etcd:
 def joining_anew(view: View) -> str:
     """Return the command after which a machine without a vote joins etcd again, with no data."""
     command = f"talosctl -n {view.address} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL"
-    return f"`{command}`, which erases all of /var, including local volumes"
+    erases = "which erases all of /var, including local volumes"
+    return f"`{command}` (add `--system-labels-to-wipe ETCD` if etcd has its own partition), {erases}"
 
 
 def stranger(seat: Seat, etcd: Etcd) -> Reason:

@@ -22,9 +22,9 @@ _FIRST_PARTITION = 2  # after the boot partition
 def locations(session: "Session") -> dict[str, str]:
     """Return the block device of each system volume by its label; a directory has an empty one."""
     if releases.minor(session.entry.version) < releases.VOLUMES:
-        labels, promoted = (*_PARTITIONS, "ETCD"), set()
+        labels, promoted = [*_PARTITIONS, "ETCD"], set()
     else:
-        labels = (*_PARTITIONS, *_PROMOTABLE)
+        labels = [*_PARTITIONS, *_PROMOTABLE]
         promoted = {
             volume.get("name") for volume in session.settings.kind("VolumeConfig") if volume.get("provisioning")
         }

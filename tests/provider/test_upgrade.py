@@ -240,7 +240,7 @@ async def test_an_image_is_pulled_again_where_the_connection_breaks(cluster: Lab
     with patch.object(Client, "pull", pull_with_first_call_dropped):
         await way.go()
     pulls = [entry for entry in cluster.journal.entries[way.since :] if entry.get("method") == "Pull"]
-    assert [entry.get("lost", False) for entry in pulls] == [True, False]
+    assert [entry.get("lost", False) for entry in pulls] == [True, False] * 2  # before and after the drain
     assert (way.machine.version, way.happened("installed")) == (way.version, 1)
 
 
