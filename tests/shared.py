@@ -9,11 +9,14 @@ _ROOT = Path(__file__).resolve().parents[2] / "shared"
 
 
 def shared(path: str) -> Path:
-    """Return a file of the shared folder; skip the test without it, but fail in CI if only the file is missing."""
+    """Return a file of the shared folder; without it, fail in CI and skip the test elsewhere.
+
+    A CI runner that cannot have the folder sets WITHOUT_SHARED.
+    """
     file = _ROOT / path
     if not file.exists():
         message = f"../shared/{path} is missing beside the checkout"
-        if os.environ.get("CI") and _ROOT.exists():
+        if os.environ.get("CI") and not os.environ.get("WITHOUT_SHARED"):
             pytest.fail(message)
         pytest.skip(message)
     return file

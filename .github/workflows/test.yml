@@ -37,6 +37,8 @@ jobs:
       - name: Allow the lab's network namespaces without root
         run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
+        env:
+          WITHOUT_SHARED: "yes" # the schemas and recordings of other projects are not in this repository
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: ${{ !cancelled() }}
         with:
