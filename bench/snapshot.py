@@ -56,7 +56,12 @@ class Downloads:
         self._target, self._folder = target, folder
         self._recipient = keys.recipient_of(keys.new_identity())
         prefix = 24 if ipaddress.ip_address(target.address).version == 4 else 64
-        node = {"name": target.name, "role": "controlplane", "address": target.address, "installDisk": "/dev/sda"}
+        node = {
+            "name": target.name,
+            "role": "controlplane",
+            "address": target.address,
+            "installDisk": "/dev/disk/by-id/unused",
+        }
         cluster = {
             "name": "bench",
             "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.0", "contract": "v1.13"},

@@ -11,6 +11,7 @@ from talosapi import Client
 from talosapi.results import ClusterMember
 from tests.cli.machines import IDENTITY, Commands
 from tests.lab.machine.lab import Lab, until
+from tests.lab.machine.test_etcd import state as etcd_state
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -205,6 +206,13 @@ async def test_a_living_quorum_a_wrong_file_and_a_wrong_key_are_refused(
     assert code == 1 and "not proven" in err and "cp2: no connection" in err and "cp3: no connection" in err
     assert len(commands.lab.journal.events("reset")) == since
     await status_reports_lost_quorum(commands)
+    cp1 = commands.lab.named("cp1")
+    await cp1.power_off()
+    await cp1.power_on()
+    await until(lambda: etcd_state(commands.lab, "cp1") == "Running", "cp1 starts etcd without quorum")
+    found = await commands.json("etcd", "status", code=2)
+    assert found["findings"][0].startswith("quorum is lost: etcd on cp1 has no leader")
+    assert found["members"][0]["raftIndex"] is None, "a member that has never had a leader serves no status"
     for name in ("cp2", "cp3"):
         await commands.lab.named(name).power_on()
         await until(lambda: healthy(commands.lab, name), f"{name} is back")  # noqa: B023
