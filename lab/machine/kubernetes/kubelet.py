@@ -65,7 +65,8 @@ class PodlessKubelet:
         self.running, self._started = True, f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
         if self._pair and not issued_by(self._pair.crt, self._host.authority):
             self._pair = None
-        self._client, self._headers = self._pair and Client(client_context(self._host.authority, self._pair)), {}
+        self._client = Client(client_context(self._host.authority, self._pair)) if self._pair else None
+        self._headers = {}
         while True:
             if self._client is None:
                 await self._bootstrap()
