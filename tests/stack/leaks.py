@@ -35,7 +35,7 @@ FOR_THE_OWNER = frozenset({"kubeconfig", "talosconfig", "passphrase", "factory.p
 A_KEY = "a private key that is none of the cluster's known ones"
 PROGRAM = b"pulumi-language-python-exec"
 OF_THE_HOST = re.compile(rb"PULUMI_CONFIG=[^\0]*\0")
-"""How the real language host gives the program its configuration, secrets in clear: to that process alone."""
+"""How the language host gives the program its configuration, secrets in clear: to that process alone."""
 LOOK_EVERY = 0.02
 """Seconds between two looks at all processes."""
 
@@ -130,7 +130,8 @@ class Processes:
                         name = arguments.partition(b"\0")[0].decode(errors="replace")
                         self.seen[arguments] = f"the arguments of {name}"
                         environment = _of_process(pid, "environ")
-                        if PROGRAM in arguments:
+                        # The language host's child may become the program between the two reads.
+                        if PROGRAM in arguments + _of_process(pid, "cmdline"):
                             environment = OF_THE_HOST.sub(b"", environment)
                         self.seen[environment] = f"the environment of {name}"
 

@@ -240,7 +240,11 @@ def test_a_run_that_was_killed_names_the_command_that_makes_the_stack_ready_agai
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     program = lab.project / "__main__.py"
     healthy = program.read_text()
-    program.write_text("import os, signal\nos.kill(os.getppid(), signal.SIGKILL)\n")
+    program.write_text(  # the engine is the parent of the language host
+        "import os, signal\n"
+        "status = open(f'/proc/{os.getppid()}/stat').read().rpartition(')')[2].split()\n"
+        "os.kill(int(status[1]), signal.SIGKILL)\n"
+    )
     cure = "  .venv/bin/talos-stacks-lab run trial -- make recover STACK=trial\n"
     killed = lab("up", "trial")
     assert killed.returncode == 128 + signal.SIGKILL
