@@ -7,7 +7,7 @@ from kubeapi import nodes
 from provider.kubernetes import Member
 from provider.node import ready_api
 from talosapi import Credentials, vip
-from talosapi.components import API_SERVER, KUBELET, PROXY, Component, tag
+from talosapi.components import API_SERVER, KUBELET, PROXY, SCHEDULER, Component, tag
 from talosapi.conditions import KUBELET as KUBELET_HEALTHY
 from talosapi.conditions import SERVES, Unmet, first_unmet
 from talosapi.fleet import Fleet
@@ -37,8 +37,11 @@ class Gates:
             await wait([(machine, SERVES) for machine in others], self._credentials, patience=self._patience)
 
     async def hand_off_vip(self, member: Member, component: Component) -> None:
-        """Move the VIP to another control plane if this step restarts the API server."""
-        if component is API_SERVER and len(self._machines) > 1:
+        """Move the VIP to another control plane if this step restarts the API server.
+
+        Talos also restarts it for a new scheduler image: its pod carries the version of the scheduler's configuration.
+        """
+        if component in (API_SERVER, SCHEDULER) and len(self._machines) > 1:
             await vip.hand_off(self._fleet, member.machine, self._patience)
 
     async def unmet(self, member: Member, component: Component, image: str) -> Unmet | None:

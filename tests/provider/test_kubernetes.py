@@ -78,6 +78,21 @@ async def api(lab: Lab) -> KubeApi:
     return found
 
 
+def restarts_with_vip(lab: Lab) -> list[bool]:
+    """For each restart of an API server, whether its machine held the VIP."""
+    kinds = ("vip-taken", "vip-released", "apiserver-restart")
+    holders, restarts = set(), []
+    for event in sorted((event for kind in kinds for event in lab.events(kind)), key=lambda event: event["n"]):
+        if event["event"] == "vip-taken":
+            holders.add(event["machine"])
+        elif event["event"] == "vip-released":
+            holders.discard(event["machine"])
+        else:
+            restarts.append(event["machine"] in holders)
+    assert holders
+    return restarts
+
+
 async def test_each_component_of_each_machine_moves_once_control_planes_first(cluster: Lab) -> None:
     """A Node that somebody has cordoned is no exception, and stays so."""
     way, nodes = Way(cluster), (await api(cluster)).nodes
@@ -85,6 +100,8 @@ async def test_each_component_of_each_machine_moves_once_control_planes_first(cl
     await way.go()
     assert (await (await api(cluster)).nodes.one("w1") or {})["spec"]["unschedulable"]
     assert way.moves == ORDER
+    # Each API server restarts for its own image and for the scheduler's.
+    assert restarts_with_vip(cluster) == [False] * 2 * len(PLANES)
     assert way.running() == {way.version}
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.all()} == {
         way.version
