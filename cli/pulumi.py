@@ -30,8 +30,8 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NOT
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
     target = Stack(engine(), stack.name, stack.folder)
-    if changes := migrations.pending_changes(target):
-        tell(f"==> first a state migration that {changes}; no machine is touched")
+    if migrations.pending_changes(target):
+        tell("==> running the state migrations first; no machine is touched")
         try:
             migrations.migrate(target)
         except RecoverError as error:

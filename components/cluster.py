@@ -22,7 +22,7 @@ from components.record import Record
 from components.recovery import Recovery
 from components.renewal import Renewal
 from components.rollout import Rollout
-from components.secrets_rotation import SecretsRotation
+from components.secrets_rotation import SecretsRotation, is_rotation_due
 from components.takeover import Takeover
 from components.ways import Ways
 from machineconfig import NodeFacts
@@ -63,6 +63,8 @@ class Cluster(pulumi.ComponentResource):
             "changes the endpoints of the nodes": self._ways.has_migrated,
             # A plan records the import ID, which is a path of the process that made the plan.
             "imports the machine secrets": self._secrets_to_import is not None,
+            # A preview shows the current secrets, and the update passes new ones to every node.
+            "rotates secrets": is_rotation_due(self._plan.topology, self._record),
         }
         return [description for description, is_due in changes.items() if is_due]
 

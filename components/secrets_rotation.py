@@ -105,6 +105,12 @@ class Rotation(pulumi.CustomResource):
         super().__init__(f"{PACKAGE}:index:Rotation", name, properties, opts)
 
 
+def is_rotation_due(topology: Topology, record: Record) -> bool:
+    """Tell whether the stack file asks for a rotation that has not reached all nodes."""
+    wanted = topology.secrets.rotations
+    return any(getattr(wanted, kind) != record.rotated.get(kind, 0) for kind in KINDS)
+
+
 def _machines(topology: Topology, record: Record) -> dict[str, Any]:
     """Return those that have a configuration, as it is on record: a new one gets the newest secrets with its first."""
     staying = {node.name for node in topology.nodes}

@@ -1,8 +1,8 @@
 """The ``plan`` and ``apply`` commands: save what an update will do, then do exactly that.
 
-Normally this is Pulumi's own update plan. Pulumi rejects such a plan while a state migration is due or the machine
-secrets are not imported yet. The file then lists the steps of a preview instead, and ``apply`` runs the update only
-if a new preview has the same steps and the stack's files are unchanged.
+Normally this is Pulumi's own update plan. Pulumi rejects such a plan for a state migration, for the import of the
+machine secrets and for a rotation. The file then lists the steps of a preview instead, and ``apply`` runs the update
+only if a new preview has the same steps and the stack's files are unchanged.
 """
 
 import argparse

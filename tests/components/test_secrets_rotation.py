@@ -8,7 +8,10 @@ from typing import Any
 import pytest
 import yaml
 
+from components.record import Record
+from components.secrets_rotation import is_rotation_due
 from tests.components.mocked import Inputs, Request, plain, registered, requests
+from topology import load
 
 ROOT = Path(__file__).parents[2]
 ROTATED, ROTATION = ("RotatedSecrets", "rotated-secrets"), ("Rotation", "rotation")
@@ -72,3 +75,16 @@ def test_configurations_are_made_with_the_newest_bootstrap_token() -> None:
     found: Any = plain(inputs(token=1))
     assert found[ROTATED]["token"] == 1 and found[ROTATED]["tokenFirst"]
     assert found[ROTATION]["tokens"][0] == found[ROTATED]["tokenFirst"] != found[ROTATION]["tokens"][1]
+
+
+@pytest.mark.parametrize(
+    ("wanted", "done", "is_due"),
+    [
+        ({}, {}, False),
+        ({"token": 1}, {}, True),
+        ({"token": 1}, {"token": 1}, False),
+        ({"talos": 2}, {"talos": 1}, True),
+    ],
+)
+def test_rotation_is_due_until_all_nodes_have_the_new_secrets(wanted, done, is_due):
+    assert is_rotation_due(load(cluster(**wanted)), Record(rotations=wanted, rotated=done)) is is_due
