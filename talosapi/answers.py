@@ -15,7 +15,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from talosapi import results
 from talosapi.components import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
-from talosapi.gen import cosi_pb2, lifecycle_pb2, machine_pb2, resources_pb2, storage_pb2
+from talosapi.gen import cosi_pb2, kubernetes_pb2, lifecycle_pb2, machine_pb2, resources_pb2, storage_pb2
 
 _LARGEST_KUBECONFIG = 1 << 20  # bytes
 _LAST_LINES = 3
@@ -46,6 +46,14 @@ def version_resource(spec: bytes) -> results.Version | None:
     except DecodeError:
         return None
     return results.Version(tag=tag, arch="", platform="", mode="", rbac=False) if tag else None
+
+
+def stored_kubeconfig(spec: bytes) -> str | None:
+    """Return the admin kubeconfig in a KubernetesSecrets resource; None if the bytes hold none."""
+    try:
+        return kubernetes_pb2.KubernetesCertsSpec.FromString(spec).admin_kubeconfig or None
+    except DecodeError:
+        return None
 
 
 def applied(message: machine_pb2.ApplyConfiguration) -> results.Applied:

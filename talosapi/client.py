@@ -1,6 +1,5 @@
 """The calls this project makes of one machine, with typed answers."""
 
-import asyncio
 import contextlib
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -22,6 +21,7 @@ from talosapi.gen.image_grpc import ImageServiceStub
 from talosapi.gen.lifecycle_grpc import LifecycleServiceStub
 from talosapi.gen.machine_grpc import MachineServiceStub
 from talosapi.gen.storage_grpc import StorageServiceStub
+from talosapi.hedging import hedged
 from talosapi.results import (
     Applied,
     ApplyMode,
@@ -48,8 +48,6 @@ _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=com
 """Where talosctl keeps installer images too."""
 _KUBERNETES_NAMESPACE = "k8s.io"
 _CUT = frozenset({Code.UNAVAILABLE})
-_ETCD_PROMPT = 0.5
-"""Seconds after which an unanswered etcd call is a reason to check whether etcd runs."""
 T = TypeVar("T")
 
 
@@ -81,6 +79,7 @@ class Client:
         self._relay_to = relay_to
         self._timeout = timeout
         self._attempts = attempts
+        self._prefers_stored_kubeconfig = False
 
     async def __aenter__(self) -> Self:
         """Make the channel; it connects with the first call."""
@@ -328,6 +327,17 @@ class Client:
             raise self._connection.error(Code.INTERNAL, "its kubeconfig is not an archive with a file kubeconfig")
         return text
 
+    async def session_kubeconfig(self) -> str:
+        """Return an admin kubeconfig for this process's own calls, without waiting for a slow key generation.
+
+        With an RSA CA, such as kubeadm's, Talos generates an RSA 4096 key for each Kubeconfig call. That takes seconds,
+        longer than most deadlines. If the answer is late, the stored kubeconfig is used, and is preferred from then on.
+        """
+        if self._prefers_stored_kubeconfig and (text := await self._stored_kubeconfig(self._timeout)):
+            return text
+        # A timeout closes the connection, so the fallback must outlast the call's two deadlines: request and answer.
+        return await hedged(self.kubeconfig(), partial(self._stored_kubeconfig, 2 * self._timeout))
+
     async def cluster_members(self) -> tuple[ClusterMember, ...]:
         """List the nodes that cluster discovery knows; there are none if it is disabled."""
         listed = await self._list(cosi_pb2.ListRequest(namespace="cluster", type="Members.cluster.talos.dev"))
@@ -392,25 +402,30 @@ class Client:
         Talos holds such a call until its deadline. The service list is queried only when the answer is late, and only
         helps a role that may read it.
         """
-        answer = asyncio.ensure_future(call)
-        tasks: list[asyncio.Future[Any]] = [answer]
+
+        async def check_service() -> None:
+            try:
+                etcd = (await self.services()).get("etcd")
+            except TalosError:
+                return
+            if etcd and etcd.state != "Running":
+                cure = f"`talosctl -n {self._relay_to or self.address} service etcd` says why it is not running"
+                raise self._connection.error(
+                    Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", cure=cure
+                )
+
+        return await hedged(call, check_service)
+
+    async def _stored_kubeconfig(self, timeout: float) -> str | None:
+        """Return the admin kubeconfig that Talos keeps for its own controllers; None if it cannot be read."""
+        request = cosi_pb2.GetRequest(namespace="secrets", type="KubernetesSecrets.secrets.talos.dev", id="k8s-certs")
         try:
-            await asyncio.wait(tasks, timeout=_ETCD_PROMPT)
-            if not answer.done():
-                listed = asyncio.ensure_future(self.services())
-                tasks.append(listed)
-                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-                etcd = None if answer.done() or listed.exception() else listed.result().get("etcd")
-                if etcd and etcd.state != "Running":
-                    cure = f"`talosctl -n {self._relay_to or self.address} service etcd` says why it is not running"
-                    raise self._connection.error(
-                        Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", cure=cure
-                    )
-            return await answer
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            response = await self._connection.call(StateStub(self._connection.channel).Get, [request], timeout)
+        except TalosError:
+            return None
+        text = answers.stored_kubeconfig(response.resource.spec.proto_spec)
+        self._prefers_stored_kubeconfig = text is not None
+        return text
 
     async def _ask(self, method: ServiceMethod[Request, Answer], request: Request) -> Answer:
         return await self._repeated(lambda: self._connection.call(method, [request], self._timeout))

@@ -109,7 +109,7 @@ class Fleet:
             return self._credentials.access.administrator
         address = str(machine.address)
         if address not in self._kubernetes:
-            kubeconfig = await (await self.client(machine)).kubeconfig()
+            kubeconfig = await (await self.client(machine)).session_kubeconfig()
             self._kubernetes[address] = kubernetes.Identity.of(kubeconfig).context()
         return self._kubernetes[address]
 

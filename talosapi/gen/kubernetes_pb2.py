@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import struct_pb2 as google_dot_protobuf_dot_struct__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtalosapi/gen/kubernetes.proto\x12\x13talosapi.kubernetes\x1a\x1cgoogle/protobuf/struct.proto\"5\n\rStaticPodSpec\x12$\n\x03pod\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"B\n\x13StaticPodStatusSpec\x12+\n\npod_status\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"@\n\x0cNodenameSpec\x12\x10\n\x08nodename\x18\x01 \x01(\t\x12\x1e\n\x16skip_node_registration\x18\x03 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dtalosapi/gen/kubernetes.proto\x12\x13talosapi.kubernetes\x1a\x1cgoogle/protobuf/struct.proto\"5\n\rStaticPodSpec\x12$\n\x03pod\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"B\n\x13StaticPodStatusSpec\x12+\n\npod_status\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"@\n\x0cNodenameSpec\x12\x10\n\x08nodename\x18\x01 \x01(\t\x12\x1e\n\x16skip_node_registration\x18\x03 \x01(\x08\"/\n\x13KubernetesCertsSpec\x12\x18\n\x10\x61\x64min_kubeconfig\x18\x07 \x01(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,4 +38,6 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STATICPODSTATUSSPEC']._serialized_end=205
   _globals['_NODENAMESPEC']._serialized_start=207
   _globals['_NODENAMESPEC']._serialized_end=271
+  _globals['_KUBERNETESCERTSSPEC']._serialized_start=273
+  _globals['_KUBERNETESCERTSSPEC']._serialized_end=320
 # @@protoc_insertion_point(module_scope)

@@ -29,6 +29,7 @@ from talosapi.gen.machine_grpc import MachineServiceBase
 from tests.talosapi.pki import Authority, Pair
 
 _API_SERVER, _IMAGE = "kube-apiserver", "registry.k8s.io/kube-apiserver:v1.35.0"
+_KUBERNETES_SECRETS = "KubernetesSecrets.secrets.talos.dev"
 _POD = {"metadata": {"annotations": {"talos.dev/config-version": "1"}}, "spec": {"containers": [{"image": _IMAGE}]}}
 
 
@@ -58,6 +59,7 @@ class FakeMachine:
     snapshot: bytes = b""
     boot_id: str = "first"
     kubeconfig: bytes = b""
+    stored_kubeconfig: str = ""
     configuration: bytes = b""
     before: Callable[[str], Any] = lambda call: None
     calls: list[str] = field(default_factory=list)
@@ -185,6 +187,10 @@ class _State(StateBase):
             if not self._machine.configuration:
                 raise GRPCError(Status.NOT_FOUND, "resource doesn't exist")
             spec = resources_pb2.MachineConfigSpec(yaml_marshalled=self._machine.configuration)
+        if (request.namespace, request.type, request.id) == ("secrets", _KUBERNETES_SECRETS, "k8s-certs"):
+            if not self._machine.stored_kubeconfig:
+                raise GRPCError(Status.NOT_FOUND, "resource doesn't exist")
+            spec = kubernetes_pb2.KubernetesCertsSpec(admin_kubeconfig=self._machine.stored_kubeconfig)
         if request.type == "TimeStatuses.v1alpha1.talos.dev":
             spec = resources_pb2.TimeStatusSpec(synced=self._machine.synced)
         await stream.send_message(

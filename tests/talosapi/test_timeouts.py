@@ -52,7 +52,7 @@ async def test_timeout_on_an_open_connection(call, hint):
     [Client.etcd_status, Client.etcd_alarms, Client.forfeit_leadership, lambda own: own.etcd_members(local=True)],
 )
 async def test_call_to_an_etcd_that_has_not_started_fails_without_waiting_for_the_deadline(call, monkeypatch):
-    monkeypatch.setattr("talosapi.client._ETCD_PROMPT", 0)
+    monkeypatch.setattr("talosapi.hedging._LATE", 0)
     async with machines.cluster(1) as cluster, client(cluster, timeout=600) as machine:
         cluster.machines[0].services["etcd"] = ("Preparing", False)
         cluster.machines[0].before = hang("EtcdStatus", "EtcdAlarmList", "EtcdForfeitLeadership", "EtcdMemberList")
@@ -61,7 +61,7 @@ async def test_call_to_an_etcd_that_has_not_started_fails_without_waiting_for_th
 
 
 async def test_late_etcd_answer_reaches_a_role_that_may_not_list_services(monkeypatch):
-    monkeypatch.setattr("talosapi.client._ETCD_PROMPT", 0)
+    monkeypatch.setattr("talosapi.hedging._LATE", 0)
     denied = asyncio.Event()
 
     def before(call):
