@@ -51,7 +51,7 @@ def _dns(existing: Existing, out: Transcript) -> None:
     if not given.has_dns:
         place = given.place("dns", "disabled")
     elif found and _words(found.value["text"]) in _own_corefiles(given.dns_domain):
-        out.change(place, "", "CoreDNS stays as it is until Kubernetes is upgraded; then Talos's own takes its place")
+        out.change(place, "", "CoreDNS stays as it is until you hand it over to Talos (docs/kubeadm.md, Afterwards)")
         return
     note = "The cluster's DNS stays as it is: Talos would write its own Corefile when it upgrades Kubernetes."
     out.patch(CONTROL_PLANES, ("cluster", "coreDNS", "disabled"), True, note)
