@@ -21,7 +21,11 @@ from talosapi.gen.common_pb2 import Data, Metadata
 T = TypeVar("T")
 Request = TypeVar("Request", bound=Message)
 Answer = TypeVar("Answer", bound=Message)
-_GRACE = 0.5  # seconds: the machine is told so much more than is waited here, so that one deadline is always the first
+_GRACE = 5.0
+"""Seconds added to the deadline that Talos gets, so that the client's own deadline always passes first.
+
+grpclib rounds a deadline above 10 s down to whole seconds. Talos resets the stream when its deadline passes.
+"""
 
 _SHUT = "see whether the way to it is open: platform.talosApi in the stack file"
 _OFF = "check that the machine is powered on and has this address, and that no firewall drops the port"

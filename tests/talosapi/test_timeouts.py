@@ -5,6 +5,7 @@ import socket
 
 import pytest
 from grpclib import GRPCError, Status
+from grpclib.metadata import decode_timeout, encode_timeout
 
 from talosapi import Client, Code, TalosError
 from tests.talosapi import machines
@@ -73,3 +74,14 @@ async def test_late_etcd_answer_reaches_a_role_that_may_not_list_services(monkey
     async with machines.cluster(1) as cluster, client(cluster, timeout=60) as machine:
         cluster.machines[0].before = before
         assert (await machine.etcd_status()).member_id == 0xA1
+
+
+async def test_talos_gets_a_later_deadline_than_the_client_keeps(monkeypatch):
+    """With equal deadlines, Talos resets the stream first, and a timeout reads as a closed connection."""
+    sent = []
+    monkeypatch.setattr(
+        "grpclib.client.encode_timeout", lambda seconds: sent.append(encode_timeout(seconds)) or sent[-1]
+    )
+    async with machines.cluster(1) as cluster, client(cluster, timeout=60) as machine:
+        await machine.version()
+    assert decode_timeout(sent[-1]) > 60
