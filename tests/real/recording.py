@@ -42,6 +42,7 @@ async def record_new_machine(run: Run) -> str:
         async def check() -> None:
             async with _admin(run) as client:
                 services = await client.services()
+            expect("kubelet" in services and services["kubelet"].up, f"the kubelet on {SURVIVOR} is not healthy")
             expect_equal("etcd" in services and services["etcd"].state, state, f"state of etcd on {SURVIVOR}")
 
         await eventually(check, run.cluster.timeout)
