@@ -1,14 +1,17 @@
 """The snapshot benchmark runs and writes its table."""
 
-import shutil
+import os
+from pathlib import Path
 
 import pytest
 
 from bench import snapshot
+from tests.programs import find_program
 
 
-@pytest.mark.skipif(not shutil.which("talosctl"), reason="talosctl is not on PATH")
-def test_benchmark_compares_both_programs(tmp_path):
+@pytest.mark.skipif(not find_program("talosctl"), reason="talosctl is not installed")
+def test_benchmark_compares_both_programs(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(Path(find_program("talosctl")).parent), prepend=os.pathsep)
     output = tmp_path / "benchmarks.md"
     assert snapshot.main(["--megabytes", "1", "--rounds", "1", "--output", str(output)]) == 0
     text = output.read_text()
