@@ -43,6 +43,7 @@ class Etcd:
         self.process = EtcdProcess(self._world.etcd, session.machine.directory)
         self.state, self.message, self.healthy = "Waiting", 'Waiting for service "cri" to be "up"', False
         self._bootstrap = asyncio.Event()
+        self.bootstrap_failed = False
         self._recover = self._unchecked = self._left = False
         self._client: Client | None = None
         self._learner = 0
@@ -205,6 +206,7 @@ class Etcd:
 
     def _fail(self, event: str, why: str) -> None:
         """Fail the service before etcd starts. Talos does not retry: only a bootstrap or a reboot starts it again."""
+        self.bootstrap_failed = self.bootstrap_failed or self.bootstrapping
         self.state, self.message = "Failed", f"Failed to run pre stage: {why}"
         self._bootstrap.clear()
         self._machine.record(event, why=why)

@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from grpclib import GRPCError, Status
 
+from lab.machine import releases
 from lab.machine.dispatch import Call, Implementation
 from lab.machine.etcd import Etcd
 from lab.machine.gateway import EtcdError, EtcdUnreachableError, Member
@@ -174,6 +175,8 @@ async def alarm_disarm(call: Call) -> machine_pb2.EtcdAlarmDisarmResponse:
 async def _alarms(call: Call, *, disarm: bool) -> list[machine_pb2.EtcdMemberAlarm]:
     """Read the alarms. That is a raft proposal, so it hangs without a leader (controlplane-quorum-lost)."""
     name, action = ("etcd alarm disarm", "disarm etcd alarm") if disarm else ("etcd alarm list", "list etcd alarms")
+    if releases.minor(call.session.entry.version) < releases.UNIFORM_WORKER_ERRORS:
+        name = "etcd alarm list"
     raised = await _query(call, name, lambda etcd: etcd.local().alarms(disarm=disarm), f"failed to {action}: ")
     kinds = machine_pb2.EtcdMemberAlarm.AlarmType
     return [machine_pb2.EtcdMemberAlarm(member_id=member, alarm=kinds.Value(kind)) for member, kind in raised]

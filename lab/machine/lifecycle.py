@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from grpclib import GRPCError, Status
 
-from lab.machine import sequences
+from lab.machine import releases, sequences
 from lab.machine.dispatch import Call, Implementation
 from lab.machine.session_ends import REBOOT, SHUTDOWN
 from talosapi.gen import machine_pb2
@@ -24,6 +24,8 @@ async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
     session = call.session
     if not session.cri:
         raise GRPCError(Status.FAILED_PRECONDITION, "bootstrap is not available yet")
+    if not session.settings.is_control_plane and releases.minor(session.entry.version) < releases.UNIFORM_WORKER_ERRORS:
+        raise GRPCError(Status.FAILED_PRECONDITION, "bootstrap can only be performed on a control plane node")
     control_plane_only(call, "bootstrap")
     if session.machine.fault("clock-skew"):
         raise GRPCError(Status.FAILED_PRECONDITION, "time is not in sync yet")

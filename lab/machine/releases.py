@@ -4,6 +4,8 @@ LIFECYCLE_SERVICE = 13
 """First minor version with LifecycleService and ImageService."""
 ONE_API = 13
 """First minor version whose ordinary API serves maintenance mode too."""
+UNIFORM_WORKER_ERRORS = 13
+"""First minor version whose workers reject Bootstrap and EtcdAlarmDisarm like other calls (worker-healthy.json)."""
 PRESERVE = 12
 """First minor version that asks nothing of etcd before an upgrade that preserves the machine's data."""
 APPLY_ONCE = 12

@@ -17,8 +17,11 @@ def unmet(session: "Session") -> tuple[tuple[str, str], ...]:
 
 
 def services_up(session: "Session") -> bool:
-    """Whether every service runs and is healthy: what ends the boot."""
-    etcd = session.etcd is not None and session.etcd.healthy
+    """Whether every service runs and is healthy: what ends the boot.
+
+    The boot does not wait for an etcd whose bootstrap has failed (``BootstrapEtcd`` in Talos's services/etcd.go).
+    """
+    etcd = session.etcd is not None and (session.etcd.healthy or session.etcd.bootstrap_failed)
     own = session.cri and session.kubelet.running and (etcd or not session.settings.is_control_plane)
     return own and not waiting_extensions(session)
 

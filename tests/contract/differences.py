@@ -30,8 +30,7 @@ _CONTAINER_MODE = (
 _RIG = (
     Difference("*", "time", "*.sync_disabled", "time sync was off, because the machines had no network"),
     *(
-        Difference(f"v1.13/controlplane-{state}", call, path, "the kubelet was crashing, for a fault of the test rig")
-        for state in ("before-bootstrap", "bootstrap-recover-without-snapshot")
+        Difference("v1.13/controlplane-before-bootstrap", call, path, "a fault of the test rig crashed the kubelet")
         for call, path in (("services", "*.services(kubelet).*"), ("machine_status", "*(services).reason"))
     ),
 )

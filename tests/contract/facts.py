@@ -48,7 +48,7 @@ def _of_exchange(method: str, exchange: Document) -> Iterator[tuple[str, Any]]:
     if method == "Pull":  # how much progress comes before the result depends on the network and the cache
         answers = answers[-1:]
     if method == "EtcdSnapshot" or exchange.get("request", {}).get("path", "").endswith("/db"):
-        yield "sizes", [len(content(answer)) for answer in answers]
+        yield "sizes", {len(content(answer)) for answer in answers}  # how many arrive before a kill varies
     for answer in answers:
         resource = answer.get("resource")
         name = resource and resource["spec"].get("_decoded", {}).get("metadata", {}).get("name")

@@ -56,6 +56,7 @@ class Walk:
         await until(partial(self._etcd_is, machine, "Preparing"), "etcd waits for the bootstrap")
         if await self._record("controlplane-before-bootstrap", machine):  # its last call asks for a recovery
             await until(partial(self._etcd_is, machine, "Failed"), "the recovery fails")
+            await until(lambda: machine.session.stage == "running", "the boot ends without etcd")
             await self._record("controlplane-bootstrap-recover-without-snapshot", machine)
         await self._lab.bootstrap(machine)
 
@@ -154,7 +155,9 @@ class Walk:
 
     async def _is_ready(self, machine: Machine) -> bool:
         status = await self._query(machine, Client.machine_status)
-        return status is not None and status.ready and at_rest(machine)
+        if status is None or not status.ready or not at_rest(machine):
+            return False
+        return machine.session.kubeapi is None or machine.session.kubeapi.running
 
     async def _is_settled_learner(self, machine: Machine) -> bool:
         if not (machine.session and machine.session.kubelet.joined and "learner" in machine.session.etcd.message):
