@@ -7,7 +7,9 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-def eventually(condition: Callable[[], T], *, within: float = 90.0, what: str = "the condition") -> T:
+def eventually(
+    condition: Callable[[], T], *, within: float = 90.0, what: str = "the condition", every: float = 0.02
+) -> T:
     """Poll ``condition`` until it returns something true and return that; fail after ``within`` seconds."""
     deadline = time.monotonic() + within
     while True:
@@ -16,4 +18,4 @@ def eventually(condition: Callable[[], T], *, within: float = 90.0, what: str = 
             return value
         if time.monotonic() > deadline:
             raise AssertionError(f"{what} did not come true within {within} s")
-        time.sleep(0.02)
+        time.sleep(every)

@@ -69,6 +69,10 @@ def test_each_fault_stops_the_move_with_its_cure_and_the_move_goes_on_after_it(m
     moving.clear("master-3", "token-expired")
     for old in moving.topology["kubeadm"]["nodes"][1:3]:
         renew_for_localhost(moving, old)
+    # The preflight checks the certificate of master-1 too, until its Node is marked as unknown.
+    moving.command(
+        sys.executable, "-m", "tests.stack.silent", str(moving.run.folder / "kubeadm/admin.conf"), "master-1"
+    )
 
     moving.fault("cp-1", "etcd-behind")
     stops(moving, "cp-1", "a learner that does not vote yet")
