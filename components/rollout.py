@@ -232,7 +232,7 @@ class Rollout:
         if applied is None or sum(plane.name in self._applied for plane in self._topology.controlplanes) < 2:
             return
         effects = effects_of(applied.text, configuration, self._topology.talos_of(node).minor)
-        if any(effect.impact is Impact.SERVICE for effect in effects):
+        if any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects):
             async with self._patience.fleet(await self._credentials()) as fleet:
                 await vip.hand_off(fleet, node, self._patience)
 

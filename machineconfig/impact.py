@@ -59,13 +59,14 @@ _MAIN = _table(
         """,
         Impact.LIVE: """
             debug cluster machine.acceptedCAs machine.time machine.certSANs machine.network machine.sysfs
-            machine.sysctls machine.logging machine.controlPlane machine.kernel machine.registries machine.pods
+            machine.sysctls machine.logging machine.kernel machine.registries machine.pods
             machine.seccompProfiles machine.nodeAnnotations machine.nodeLabels machine.nodeTaints
             machine.features.kubernetesTalosAPIAccess machine.features.kubePrism machine.features.hostDNS
             machine.features.imageCache machine.features.nodeAddressSortAlgorithm
         """,
         Impact.SERVICE: """
             cluster.apiServer cluster.controllerManager cluster.scheduler cluster.controlPlane machine.kubelet
+            machine.controlPlane
         """,
         Impact.REBOOT: "cluster.etcd",
         Impact.REINSTALL: """

@@ -142,9 +142,8 @@ async def _kubelet_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
     unmet = _unhealthy(machine, "kubelet", service)
     if service is None:
         return unmet
-    if await kubelet.restart_pending(client, service):
-        hint = f"`talosctl -n {machine.address} dmesg` shows why if Talos cannot restart it"
-        return Unmet("kubelet has not restarted with the new configuration yet", hint)
+    if outdated := await kubelet.outdated(client, service):
+        return outdated
     return unmet and await kubelet.with_last_error(client, service, unmet)
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from talosapi import answers
+from talosapi import answers, controllers
 from talosapi.client import Client
 from talosapi.components import API_SERVER, SCHEDULER, STATIC_PODS, Component
 from talosapi.gen.kubernetes_pb2 import StaticPodSpec
@@ -24,6 +24,7 @@ SECRETS_VERSION = "talos.dev/secrets-version"
 _FINAL = "final-"
 """From Talos 1.14 on, a pod is rendered from a second resource with this prefix, which includes the defaults."""
 _CONFIG_FILES = ("AdmissionControlConfigs", "AuditPolicyConfigs", "AuthorizationConfigs")
+_POD_CONTROLLER, _FILE_CONTROLLER = "k8s.ControlPlaneStaticPodController", "k8s.RenderConfigsStaticPodController"
 _NEWER_CONFIG_FILES = ("AuthenticationConfigs",)
 
 
@@ -56,7 +57,6 @@ def versions_of(pod: Mapping[str, Any]) -> dict[str, str]:
 
 async def desired_pods(client: Client) -> list[DesiredPod] | Unmet:
     """Return the pods of the enabled components, or what Talos has yet to render. Raises TalosError."""
-    hint = f"`talosctl -n {client.address} dmesg` shows why if Talos cannot render it"
     rendered = await client.resources("k8s", "StaticPods.kubernetes.talos.dev")
     pods: list[DesiredPod] = []
     sources: dict[Component, Resource] = {}
@@ -66,20 +66,38 @@ async def desired_pods(client: Client) -> list[DesiredPod] | Unmet:
         if component is not API_SERVER and (config is None or not _is_enabled(config)):
             continue
         if config is None or component.name not in rendered:
-            return Unmet(f"Talos has not rendered the static pod of {component.name}", hint)
-        pod, source = DesiredPod.of(rendered[component.name]), configs.get(_FINAL + component.name, config)
-        if (pod.versions.get(CONFIG_VERSION), pod.image) != (
-            source.version,
-            answers.component_image(component, config.spec),
-        ):
-            return Unmet(f"Talos has not rendered the new configuration of {component.name}", hint)
-        pods.append(pod)
-        sources[component] = source
-    if not await _has_current_files(client, pods[0], sources):
-        return Unmet("Talos has not rendered the new configuration files of the control plane", hint)
+            return _not_rendered(client, f"the static pod of {component.name}")
+        pods.append(DesiredPod.of(rendered[component.name]))
+        sources[component] = configs.get(_FINAL + component.name, config)
+        if unmet := await _outdated_pod(client, component, pods[-1], config, sources[component]):
+            return unmet
+    if changed := await _changed_file(client, pods[0], sources):
+        what = "the new configuration files of the control plane"
+        return await controllers.failure(client, _FILE_CONTROLLER, changed, what) or _not_rendered(client, what)
     if not await _have_current_secrets(client, pods):
-        return Unmet("Talos has not rendered the new certificates and keys of the control plane", hint)
+        return _not_rendered(client, "the new certificates and keys of the control plane")
     return pods
+
+
+def _not_rendered(client: Client, what: str) -> Unmet:
+    return Unmet(f"Talos has not rendered {what}", f"`talosctl -n {client.address} dmesg` shows why if it cannot")
+
+
+async def _outdated_pod(
+    client: Client, component: Component, pod: DesiredPod, config: Resource, source: Resource
+) -> Unmet | None:
+    """``source`` is what the pod is rendered from: ``config`` itself, or the final resource that is derived from it."""
+    what = f"the new configuration of {component.name}"
+    if changed_since(config, source.changed):
+        controller = f"k8s.ControlPlane{component.resource.partition('Configs')[0]}FinalController"
+        if unmet := await controllers.failure(client, controller, config, what):
+            return unmet
+    if (pod.versions.get(CONFIG_VERSION), pod.image) == (
+        source.version,
+        answers.component_image(component, config.spec),
+    ):
+        return None
+    return await controllers.failure(client, _POD_CONTROLLER, source, what) or _not_rendered(client, what)
 
 
 def _is_enabled(config: Resource) -> bool:
@@ -87,13 +105,16 @@ def _is_enabled(config: Resource) -> bool:
     return SchedulerConfigSpec.FromString(config.spec).enabled
 
 
-async def _has_current_files(client: Client, api_server: DesiredPod, sources: Mapping[Component, Resource]) -> bool:
-    """Check the audit policy and the like. Talos keeps the old files, and the old pod, if one of them is invalid."""
+async def _changed_file(
+    client: Client, api_server: DesiredPod, sources: Mapping[Component, Resource]
+) -> Resource | None:
+    """Return the newest of the audit policy and the like, if the API server's pod is older than it."""
     newer = sources[API_SERVER].id.startswith(_FINAL)
     inputs = [sources[SCHEDULER]] if SCHEDULER in sources else []
     for kind in (*_CONFIG_FILES, *(_NEWER_CONFIG_FILES if newer else ())):
         inputs += (await client.resources("controlplane", f"{kind}.kubernetes.talos.dev")).values()
-    return not any(changed_since(resource, api_server.changed) for resource in inputs)
+    changed = [resource for resource in inputs if changed_since(resource, api_server.changed)]
+    return max(changed, key=lambda resource: resource.changed, default=None)
 
 
 async def _have_current_secrets(client: Client, pods: list[DesiredPod]) -> bool:

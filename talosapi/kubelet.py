@@ -6,25 +6,29 @@ Talos restarts the kubelet whenever its spec or its secrets (CAs, bootstrap toke
 import contextlib
 from dataclasses import replace
 
-from talosapi import crashes
+from talosapi import controllers, crashes
 from talosapi.client import Client
 from talosapi.components import KUBELET
 from talosapi.errors import TalosError
 from talosapi.gen.resources_pb2 import KubeletSpecSpec
-from talosapi.propagation import is_pending
+from talosapi.propagation import changed_since, is_pending
 from talosapi.results import Service
 from talosapi.unmet import Unmet
 
-_INPUTS = ((KUBELET.namespace, KUBELET.resource), ("secrets", "KubeletSecrets.secrets.talos.dev"))
 
-
-async def restart_pending(client: Client, kubelet: Service) -> bool:
-    """Return whether Talos is about to restart this kubelet. Raises TalosError."""
-    for namespace, kind in _INPUTS:
-        for resource in (await client.resources(namespace, kind)).values():
-            if await is_pending(client, resource, kubelet.started):
-                return True
-    return False
+async def outdated(client: Client, kubelet: Service) -> Unmet | None:
+    """Return why this kubelet does not have the current configuration. Raises TalosError."""
+    specs = (await client.resources(KUBELET.namespace, KUBELET.resource)).values()
+    for config in (await client.resources(KUBELET.namespace, "KubeletConfigs.kubernetes.talos.dev")).values():
+        if any(changed_since(config, spec.changed) for spec in specs) and (
+            unmet := await controllers.failure(client, "k8s.KubeletSpecController", config, "the kubelet's settings")
+        ):
+            return unmet
+    for resource in (*specs, *(await client.resources("secrets", "KubeletSecrets.secrets.talos.dev")).values()):
+        if await is_pending(client, resource, kubelet.started):
+            hint = f"`talosctl -n {client.address} dmesg` shows why if Talos cannot restart it"
+            return Unmet("kubelet has not restarted with the new configuration yet", hint)
+    return None
 
 
 async def with_last_error(client: Client, kubelet: Service, unmet: Unmet) -> Unmet:

@@ -51,8 +51,9 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
     mirrors = {f"{_NAMESPACE}/{item['metadata']['name']}": item for item in listed.get("items") or ()}
     for pod in pods:
         container = running[pod.name]
-        mirror = mirrors.get(container.pod)
-        problem = _problem(pod, container, mirror) if mirror else await _problem_without_mirror(client, pod, container)
+        problem = _mirror_problem(pod, container, mirrors.get(container.pod))
+        if problem and await _skips_node_registration(client):
+            problem = await _status_problem(client, pod, container)
         if problem:
             return _about(client, pod, problem)
     return None
@@ -68,17 +69,22 @@ async def _get(fleet: Fleet, machine: Machine, path: str) -> Json:
         raise
 
 
-def _problem(pod: DesiredPod, container: Container, mirror: Json) -> str:
+def _mirror_problem(pod: DesiredPod, container: Container, mirror: Json | None) -> str:
+    if mirror is None:
+        return "has no mirror pod in Kubernetes yet"
     if versions_of(mirror) != pod.versions:
         return "has not restarted with the new configuration yet"
     return "" if _is_ready(mirror.get("status") or {}, container) else "is not ready"
 
 
-async def _problem_without_mirror(client: Client, pod: DesiredPod, container: Container) -> str:
-    """With ``skipNodeRegistration`` there are no mirror pods, and the kubelet's own status has no annotations."""
+async def _skips_node_registration(client: Client) -> bool:
+    """Return whether the kubelet runs without Kubernetes. Its mirror pods are then missing, or stale."""
     names = (await client.resources("k8s", "Nodenames.kubernetes.talos.dev")).values()
-    if not any(NodenameSpec.FromString(name.spec).skip_node_registration for name in names):
-        return "has no mirror pod in Kubernetes yet"
+    return any(NodenameSpec.FromString(name.spec).skip_node_registration for name in names)
+
+
+async def _status_problem(client: Client, pod: DesiredPod, container: Container) -> str:
+    """Judge a pod by the kubelet's own status, which has no annotations."""
     found = (await client.resources("k8s", "StaticPodStatuses.kubernetes.talos.dev")).get(container.pod)
     status = MessageToDict(StaticPodStatusSpec.FromString(found.spec).pod_status) if found else {}
     if not _is_ready(status, container):

@@ -15,7 +15,7 @@ from talosapi.client import Client
 from talosapi.components import STATIC_PODS
 from talosapi.fleet import Fleet, Machine
 from talosapi.gen.kubernetes_pb2 import StaticPodSpec
-from talosapi.propagation import changed_since, is_pending
+from talosapi.propagation import changed_since
 from talosapi.results import Container, Resource
 from talosapi.unmet import Unmet
 
@@ -33,7 +33,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
         for wanted in _long_running(pod):
             own = [each for each in containers if each.name == wanted and each.pod.startswith(f"{name}-")]
             if problem := await _problem(client, resource, own):
-                hint = f"revert the change and run `up` again, or see `talosctl -n {machine.address} containers -k`"
+                hint = f"revert the change and run `up` again, or see `talosctl -n {machine.address} logs kubelet`"
                 return Unmet(f"container {wanted} of the static pod {name} {problem}", hint)
     return None
 
@@ -53,7 +53,8 @@ def _long_running(pod: Mapping[str, Any]) -> list[str]:
 
 async def _problem(client: Client, pod: Resource, containers: list[Container]) -> str:
     if running := next((container for container in containers if container.running), None):
-        old = await is_pending(client, pod, await clocks.of_process(client, running.pid))
+        # No time limit: the kubelet ignores an invalid pod list, and the old container runs on.
+        old = changed_since(pod, await clocks.of_process(client, running.pid) + 1)
         return "has not restarted with the new configuration yet" if old else ""
     error = await crashes.last_error(client, containers[0].path, container=True) if containers else ""
     return f"has exited; its last error: {error}" if error else "is not running"

@@ -38,6 +38,8 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
         quoted = session.kubelet_service.error.replace('"', '\\"')
         failed = f'E{now:%m%d %H:%M:%S.%f} 1 run.go:72] "command failed" err="failed to parse kubelet flag: {quoted}"'
         lines = [failed] if quoted else []
+    elif request.id == "controller-runtime":
+        lines = []  # simulated controllers never fail
     elif request.namespace != _NAMESPACE:
         raise GRPCError(Status.UNIMPLEMENTED, f"the log of {request.id} is not simulated")
     elif container := next((each for each in session.containers if _path(session, each) == request.id), None):

@@ -111,6 +111,13 @@ def _issued_secrets(session: "Session") -> Iterator[Item]:
         yield Item("k8s-certs", wire.message(_digest(session.static_pods.issued_for)), "{}")
 
 
+def _kubelet_config(session: "Session") -> Iterator[Item]:
+    if session.configured:
+        image = session.settings.image("kubelet")
+        digest = _digest(session.settings.component("kubelet"))
+        yield Item("kubelet", wire.message((1, image), digest), json.dumps({"image": image}))
+
+
 def _kubelet_spec(session: "Session") -> Iterator[Item]:
     if session.configured:
         settings = session.settings
@@ -195,6 +202,7 @@ ROOT_SECRETS = Kind("KubernetesRootSecrets.secrets.talos.dev", "secrets", (), _r
 ISSUED_SECRETS = Kind("KubernetesSecrets.secrets.talos.dev", "secrets", (), _issued_secrets, sensitive=True)
 RENDERED_PODS = Kind("StaticPods.kubernetes.talos.dev", "k8s", (), _static_pods)
 KUBELET_INPUTS = (
+    Kind("KubeletConfigs.kubernetes.talos.dev", "k8s", (), _kubelet_config, sensitive=True),
     Kind("KubeletSpecs.kubernetes.talos.dev", "k8s", (), _kubelet_spec, sensitive=True),
     Kind("KubeletSecrets.secrets.talos.dev", "secrets", (), _kubelet_secrets, sensitive=True),
 )

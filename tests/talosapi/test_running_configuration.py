@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.machine import durations
+from lab.machine import durations, kubeapi
 from machinery.pki import new_token
 from provider.machine import Machine
 from talosapi import Client, NotReady, crashes, vip
@@ -114,8 +114,13 @@ async def test_gate_leaves_out_a_disabled_component(node):
     await revert(node)
 
 
-async def test_gate_works_without_mirror_pods(node):
+@pytest.mark.parametrize("mirror_pods", ["missing", "stale"])
+async def test_gate_works_with_skip_node_registration(node, monkeypatch, mirror_pods):
     hidden = "machine: {kubelet: {skipNodeRegistration: true}}"
+    await node.passes_gate()
+    if mirror_pods == "stale":
+        frozen = {app: kubeapi.static_pods(node.simulated.session, app) for app in node.containers()}
+        monkeypatch.setattr(kubeapi, "static_pods", lambda session, app: frozen[app])
     await node.apply(hidden)
     await node.passes_gate()
     before = node.simulated.session.kubeapi.containers["kube-apiserver"]
@@ -125,6 +130,7 @@ async def test_gate_works_without_mirror_pods(node):
         assert "has not restarted" in (await node.unmet()).seen
     await node.passes_gate()
     assert node.containers()["kube-apiserver"] != before.id
+    monkeypatch.undo()
     await revert(node)
 
 
@@ -169,6 +175,9 @@ async def test_gate_waits_for_the_new_instance_of_a_static_pod_of_the_user(clust
         await worker.passes_gate()
         (pod,) = worker.simulated.session.user_pods.started.values()
         assert pod.manifest["spec"]["containers"][0]["image"] == image
+        pod.started -= 2  # start times are known to a second
+    pod.started -= 600
+    assert "has not restarted" in (await worker.unmet()).seen, "a pod that the kubelet rejects never passes"
     pod.running = False
     assert "is not running" in (await worker.unmet()).seen
     await worker.apply(pods("proxy:2"), "machine: {sysctls: {vm.swappiness: '10'}}")
