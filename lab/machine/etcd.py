@@ -29,6 +29,8 @@ _POLL = 0.2
 _LEAVE_ATTEMPTS = 30
 # Service messages, from the recordings controlplane-learner and controlplane-quorum-lost.
 _LEARNER = "etcdserver: rpc not supported for learner"
+_STARTED = "Started task etcd"
+_FIRST_CHECK = 4.0  # real seconds until the health check of a silent member times out
 _NO_QUORUM = "context deadline exceeded"
 
 
@@ -95,7 +97,7 @@ class Etcd:
         initial = {} if self.process.has_data else await self._initial()
         while True:
             await self.process.start(self._session.hostname, self._session.address, initial)
-            self.state, self.message = "Running", "Started task etcd"
+            self.state, self.message = "Running", _STARTED
             stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
             watch = asyncio.gather(self._watch_health(), self._promote(), stall)
             try:
@@ -234,7 +236,10 @@ class Etcd:
                     break
 
     async def _watch_health(self) -> None:
+        first_check = time.monotonic() + _FIRST_CHECK
         while True:
+            if self.message == _STARTED and time.monotonic() > first_check:
+                self.message = _NO_QUORUM  # a member that has never had a leader serves no client
             with contextlib.suppress(EtcdError):
                 status = await self.local().status()
                 self._membership.is_member(int(status["header"]["member_id"]))

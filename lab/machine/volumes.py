@@ -36,7 +36,9 @@ def locations(session: "Session") -> dict[str, str]:
 
 def _volume_statuses(session: "Session") -> Iterator[Item]:
     for label, location in locations(session).items() if session.machine.disk.installed else ():
-        yield Item(label, VolumeStatusSpec(location=location).SerializeToString(), json.dumps({"location": location}))
+        size = session.machine.hardware.disks[0].size if label == "EPHEMERAL" else 0  # it takes nearly all of the disk
+        spec = VolumeStatusSpec(location=location, size=size)
+        yield Item(label, spec.SerializeToString(), json.dumps({"location": location, "size": size}))
 
 
 VOLUME_STATUS = Kind(

@@ -82,5 +82,5 @@ class Commands:
     async def json(self, *arguments: str, code: int = 0) -> Any:
         """Run it and return the JSON that it prints."""
         ended, out, err = await self.run(*arguments, "--output", "json")
-        assert ended == code, err
+        assert ended == code, out + err
         return json.loads(out)

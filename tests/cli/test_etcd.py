@@ -210,6 +210,7 @@ async def test_a_living_quorum_a_wrong_file_and_a_wrong_key_are_refused(
     await cp1.power_off()
     await cp1.power_on()
     await until(lambda: etcd_state(commands.lab, "cp1") == "Running", "cp1 starts etcd without quorum")
+    await until(lambda: cp1.session.etcd.message == "context deadline exceeded", "its first health check fails")
     found = await commands.json("etcd", "status", code=2)
     assert found["findings"][0].startswith("quorum is lost: etcd on cp1 has no leader")
     assert found["members"][0]["raftIndex"] is None, "a member that has never had a leader serves no status"
