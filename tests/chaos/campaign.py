@@ -129,7 +129,8 @@ class Campaign:
         """Every node of the file is a Node, no other is, none is cordoned, and a further run has nothing to do."""
         without_retired(self._cluster)
         self._cluster.save()
-        assert self._cluster.left() == []
+        left = self._cluster.left()
+        assert not left, left
 
 
 @contextmanager

@@ -27,7 +27,7 @@
       []
       ---
       machine: {env: {a: ::1}}
-  like: '^\[\]\n---\n'
+  like: '^\[\](\n---\n| \{)'
   reason: Talos takes a list as a JSON patch and reads no further; ours refuses what stands behind it and is no YAML
 - patches:
     - |
