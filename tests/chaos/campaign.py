@@ -125,10 +125,16 @@ class Campaign:
             if each["stage"] in {"running", "maintenance"} and (each["etcd"] is None or each["etcd"]["healthy"])
         }
 
+    def _joined(self):
+        return {machine["name"] for machine in self._cluster.machines if machine["joined"]}
+
     def _settled(self) -> None:
         """Every node of the file is a Node, no other is, none is cordoned, and a further run has nothing to do."""
         without_retired(self._cluster)
         self._cluster.save()
+        # After a kill during the last health gate, the next run has nothing to do while that node still boots.
+        names = {node["name"] for node in self._cluster.topology["nodes"]}
+        eventually(lambda: names <= self._joined(), within=120, what="a running kubelet on every node")
         left = self._cluster.left()
         assert not left, left
 
