@@ -13,6 +13,7 @@ from hypothesis import settings
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
+from tests.network import allow_loopback_only
 from tests.suites import suite_of
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    allow_loopback_only()
     config.addinivalue_line("markers", "exhaustive: takes very long, runs with `make test-exhaustive` only")
     # Some more memory for less time: Python's collector runs less often, and so does that of each engine that starts.
     gc.set_threshold(50_000)

@@ -7,7 +7,7 @@ import json
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any, cast
-from unittest.mock import patch
+from unittest.mock import AsyncMock, patch
 
 import pulumi
 from pulumi.runtime import mocks, settings
@@ -86,7 +86,10 @@ def _assembled(
         await run_pulumi_func(_assemble)
 
     try:
-        with patch("scalewayapi.client.API", "nowhere:"):  # no test asks the real one
+        with (
+            patch("scalewayapi.client.API", "nowhere:"),  # no test asks the real one
+            patch("components.rollout.Rollout._look", AsyncMock(return_value=None)),  # no control plane answers
+        ):
             asyncio.run(run())
     finally:
         pulumi.runtime.set_all_config({})

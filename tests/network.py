@@ -1,0 +1,28 @@
+"""Keep the test process off the network: the example stacks name addresses that may be a developer's real machines.
+
+Whole stacks run in other processes, inside the lab's network namespace.
+"""
+
+import errno
+import socket
+import sys
+from ipaddress import ip_address
+
+
+def allow_loopback_only():
+    """Make every connection of this process to another host fail as unreachable."""
+    sys.addaudithook(_reject_other_hosts)
+
+
+def _reject_other_hosts(event, arguments):
+    if event == "socket.connect" and arguments[0].family in (socket.AF_INET, socket.AF_INET6):
+        host = arguments[1][0]
+        if not _is_loopback(host):
+            raise OSError(errno.ENETUNREACH, f"tests do not connect to {host}")
+
+
+def _is_loopback(host):
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
