@@ -24,7 +24,7 @@ _SIZE = 100_000_000  # bytes of an image's only layer
 _RETRY_FOR, _RETRY_EVERY = 1200.0, 60.0  # simulated seconds
 
 
-async def fetch(session: "Session", image: str, *, retries: bool) -> None:
+async def fetch(session: "Session", image: str, *, retries: bool = True) -> None:
     """Pull an image without keeping it. Raises GRPCError for an invalid name and for a failed pull.
 
     With ``retries``, any failure but "not found" is retried for 20 minutes, and the caller gets nothing meanwhile

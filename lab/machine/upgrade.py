@@ -32,7 +32,7 @@ async def upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     if not session.machine.disk.installed:
         raise GRPCError(Status.FAILED_PRECONDITION, "Talos is not installed")
     try:
-        await images.fetch(session, request.image, retries=True)
+        await images.fetch(session, request.image)
     except GRPCError as error:
         why = f"error validating installer image {request.image!r}: {error.message}"
         raise GRPCError(Status.UNKNOWN, why) from error
