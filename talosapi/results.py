@@ -198,6 +198,10 @@ class Container:
     running: bool
     pid: int
 
+    def is_of(self, static_pod: str, name: str) -> bool:
+        """Return whether it is this container of a static pod. The kubelet appends the node name to ``static_pod``."""
+        return self.name == name and self.pod.startswith(f"{static_pod}-")
+
     @property
     def path(self) -> str:
         """The name under which Talos serves its log."""

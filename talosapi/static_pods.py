@@ -36,9 +36,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
     containers = await client.containers()
     running: dict[str, Container] = {}
     for pod in pods:
-        own = [
-            each for each in containers if each.name == pod.name and each.pod.startswith(f"{_NAMESPACE}/{pod.name}-")
-        ]
+        own = [container for container in containers if container.is_of(f"{_NAMESPACE}/{pod.name}", pod.name)]
         if container := next((each for each in own if each.running), None):
             running[pod.name] = container
         else:

@@ -31,7 +31,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
         pod = MessageToDict(StaticPodSpec.FromString(resource.spec).pod)
         name = f"{pod['metadata'].get('namespace', 'default')}/{pod['metadata']['name']}"
         for wanted in _long_running(pod):
-            own = [each for each in containers if each.name == wanted and each.pod.startswith(f"{name}-")]
+            own = [container for container in containers if container.is_of(name, wanted)]
             if problem := await _problem(client, resource, own):
                 hint = f"revert the change and run `up` again, or see `talosctl -n {machine.address} logs kubelet`"
                 return Unmet(f"container {wanted} of the static pod {name} {problem}", hint)
