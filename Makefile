@@ -33,8 +33,8 @@ PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --duration
 
 # tests/suites.py divides the tests. TESTS selects from both suites; a test builds what it needs itself, except wheels.
 .PHONY: test
-test: setup $(if $(TESTS),wheels) ## the fast tests, with a few whole stacks in the lab; any others: make test TESTS=tests/stack
-	@$(BIN)/python -m lab.tools pulumi etcd etcdutl
+test: setup $(if $(TESTS),wheels) ## the fast tests, with a few whole stacks in the lab; any others: make test TESTS=tests/e2e
+	@$(BIN)/python -m talos_stacks.simulator.tools pulumi etcd etcdutl
 	@$(PYTEST) $(or $(TESTS),--suite fast)
 	@echo "==> all tests passed; next: make lab"
 
@@ -68,8 +68,8 @@ format: setup ## format the code
 	$(BIN)/ruff check --fix .
 
 .PHONY: proto
-proto: setup ## generate talosapi/gen from talosapi/proto
-	$(BIN)/python -m talosapi.proto
+proto: setup ## generate talos_stacks/clients/talos/gen from talos_stacks/clients/talos/proto
+	$(BIN)/python -m talos_stacks.clients.talos.proto
 
 include stacks.mk
 
@@ -94,22 +94,22 @@ wheels: setup dist/wheels/.locked
 bundle: setup tools wheels ## all that a machine without a way to the Internet needs, in one archive
 	@rm -f dist/wheels/talos_stacks-*
 	@$(BIN)/hatchling build -t wheel -d $(CURDIR)/dist/wheels >/dev/null
-	@$(BIN)/python -m release.bundle dist/wheels $(or $(ARCHIVE),dist/talos-stacks-offline.tar.gz)
+	@$(BIN)/python -m tools.release.bundle dist/wheels $(or $(ARCHIVE),dist/talos-stacks-offline.tar.gz)
 
 .PHONY: tools
 tools: setup ## pulumi, etcd, etcdutl, helm and versitygw, from PATH or built once
-	@$(BIN)/python -m lab.tools
+	@$(BIN)/python -m talos_stacks.simulator.tools
 
 .PHONY: kubernetes
 kubernetes: setup ## the Kubernetes control planes that LAB_KUBERNETES=real runs, from PATH or built once
-	@$(BIN)/python -m lab.tools.kubernetes
+	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes
 
 .PHONY: tested-kubernetes
 tested-kubernetes: setup
-	@$(BIN)/python -m lab.tools.kubernetes v1.33 v1.34
+	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.33 v1.34
 
 .PHONY: structure
-structure: setup library ## regenerate machinery/structure/releases from the types of Talos's own library
+structure: setup library ## regenerate talos_stacks/machinery/structure/releases from the types of Talos's own library
 	@$(BIN)/python -m tests.oracle.structure
 
 .PHONY: library
@@ -122,10 +122,10 @@ linters: setup
 
 .PHONY: bench
 bench: setup tools ## measure previews, bring-ups, an upgrade and status of up to 200 nodes; takes twenty minutes
-	@$(BIN)/python -m bench
-	@$(BIN)/python -m bench.day_two
-	@$(BIN)/python -m bench.snapshot --output docs/benchmarks.md
-	@$(BIN)/python -m bench.render --write
+	@$(BIN)/python -m tools.bench
+	@$(BIN)/python -m tools.bench.day_two
+	@$(BIN)/python -m tools.bench.snapshot --output docs/benchmarks.md
+	@$(BIN)/python -m tools.bench.render --write
 
 .PHONY: golden
 golden: setup ## regenerate the golden renderings in tests/golden
@@ -137,13 +137,13 @@ schema: setup ## regenerate docs/stack.schema.json, after a change in topology/
 
 .PHONY: man
 man: setup ## regenerate the man page, after a change in the options of a command
-	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(BIN)/argparse-manpage --module cli.main --function parser --prog talos-stacks \
+	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(BIN)/argparse-manpage --module talos_stacks.cli.main --function parser --prog talos-stacks \
 		--project-name talos-stacks --manual-title talos-stacks --description "Talos Linux clusters, from one stack file each" \
 		--format single-commands-section --output docs/talos-stacks.1
 
 .PHONY: screenshot
 screenshot: setup ## regenerate the picture of a rehearsal's page in docs/, with chromium
-	@SCREENSHOT=docs/rehearsal.png $(BIN)/python -m pytest -q tests/page -k picture
+	@SCREENSHOT=docs/rehearsal.png $(BIN)/python -m pytest -q tests/cli/html_report -k picture
 
 .PHONY: draw
 draw: setup ## regenerate docs/topologies.md, after a change in a stack file

@@ -13,17 +13,18 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from grpclib.const import Cardinality, Handler
 from grpclib.exceptions import GRPCError
 from grpclib.server import Server, Stream
+from talos_stacks.clients.talos.gen.machine_pb2 import Bootstrap, BootstrapRequest, BootstrapResponse
 
-from components.recovery import Recovery
-from machinery import KeyPair
-from machinery.pki import SERVER, issue, named
-from snapshots.errors import SnapshotError
-from talosapi import Client, Code, Credentials, CredentialsError, NotReady, TalosError, etcd, tls
-from talosapi.conditions import Unmet
-from talosapi.connection import NoDetails
-from talosapi.gen.machine_pb2 import Bootstrap, BootstrapRequest, BootstrapResponse
-from talosapi.waiting import Patience, joined, until_met
-from topology import Topology
+from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, NotReady, TalosError, etcd, tls
+from talos_stacks.clients.talos.conditions import Unmet
+from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.polling import Patience, joined, until_met
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.machinery import KeyPair
+from talos_stacks.machinery.pki import SERVER, issue, named
+from talos_stacks.topology import Topology
+
+from .recovery import Recovery
 
 _LOOPBACK = "127.0.0.1"
 _NOT_YET = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})

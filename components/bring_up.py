@@ -10,26 +10,27 @@ import pulumiverse_talos as talos
 from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
-from components.bootstrap_relay import BootstrapRelay
-from components.first_configuration import choose_apply_mode
-from components.kubernetes import Kubernetes
-from components.leaving import telling_replaced
-from components.lifecycle import ControlPlanes, Machines, Membership, Release, control_planes
-from components.living import Telling
-from components.manifests import Manifests
-from components.manifests_telling import telling
-from components.nodes.shape import ProvisionedNode
-from components.order import Order
-from components.record import TAKEN_OVER, Record
-from components.recovery import Recovery
-from components.rollout import Rollout
-from components.takeover import Takeover
-from components.ways import way_to
-from machineconfig import Plan
-from machineconfig.causes import Causes
-from machinery import KeyPair, talosconfig
-from talosapi import Credentials
-from topology import KubeadmNode, Node, Topology
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.provenance.lookup import Causes
+from talos_stacks.machinery import KeyPair, talosconfig
+from talos_stacks.topology import KubeadmNode, Node, Topology
+
+from .bootstrap_relay import BootstrapRelay
+from .changes.config_impact import Telling
+from .changes.manifests import telling
+from .changes.node_removal import telling_replaced
+from .nodes.base import ProvisionedNode
+from .recovery import Recovery
+from .resources.kubernetes import Kubernetes
+from .resources.manifests import Manifests
+from .resources.node import ControlPlanes, Machines, Membership, Release, control_planes
+from .rollout.dependencies import Order
+from .rollout.first_configuration import choose_apply_mode
+from .rollout.hooks import Rollout
+from .rollout.migration_order import Takeover
+from .state.deployed import TAKEN_OVER, Record
+from .state.endpoint_migration import way_to
 
 
 @dataclass(frozen=True)
@@ -105,7 +106,7 @@ class BringUp(pulumi.ComponentResource):
             made += [*bootstraps, self._manifests(after=[*bootstraps, *planes])]
         self.kubeconfig = self._kubeconfig([*made, *applied.values(), *self._memberships.values()])
         self.talosconfig = self._talosconfig()
-        # What no configuration says, for the comparison of the next run: components/record.py.
+        # What no configuration says, for the comparison of the next run: components/state/deployed.py.
         self.register_outputs(
             {
                 "contract": str(args.topology.versions.contract),

@@ -5,30 +5,31 @@ import asyncio
 import pulumi
 import pulumiverse_talos as talos
 
-from components.bring_up import BringUp, BringUpArgs
-from components.edits import Edits
-from components.images import BootImages
-from components.lifecycle import Machines
-from components.machine_config import MachineConfig
-from components.machine_secrets import MachineSecrets, not_importable
-from components.nodes import PLATFORMS
-from components.nodes.adopting import Adoption, first_asked
-from components.nodes.disks import too_small
-from components.nodes.reboots import Reboots
-from components.nodes.shape import Ground, NodeArgs, PlatformArgs, ProvisionedNode, cloud_of
-from components.nodes.sick_first import SickFirst
-from components.plan import Plan, accept, refuse
-from components.record import Record
-from components.recovery import Recovery
-from components.renewal import Renewal
-from components.rollout import Rollout
-from components.secrets_rotation import SecretsRotation, is_rotation_due
-from components.takeover import Takeover
-from components.ways import Ways
-from machineconfig import NodeFacts
-from machineconfig.causes import Causes
-from machineconfig.secrets_source import SecretsSource
-from topology import KubeadmNode, Node
+from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.provenance.lookup import Causes
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.topology import KubeadmNode, Node
+
+from .bring_up import BringUp, BringUpArgs
+from .changes.analysis import Edits
+from .images import BootImages
+from .machine_config import MachineConfig
+from .machine_secrets import MachineSecrets, not_importable
+from .nodes import PLATFORMS
+from .nodes.base import Ground, NodeArgs, PlatformArgs, ProvisionedNode, cloud_of
+from .nodes.disks import too_small
+from .nodes.imports import Adoption, first_asked
+from .nodes.reboots import Reboots
+from .plan import Plan, accept, refuse
+from .recovery import Recovery
+from .resources.node import Machines
+from .rollout.hooks import Rollout
+from .rollout.migration_order import Takeover
+from .rollout.unhealthy_first import SickFirst
+from .secrets_rotation import SecretsRotation, is_rotation_due
+from .state.cert_renewal import Renewal
+from .state.deployed import Record
+from .state.endpoint_migration import Ways
 
 
 class Cluster(pulumi.ComponentResource):

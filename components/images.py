@@ -7,7 +7,7 @@ import pulumi
 import pulumiverse_talos as talos
 from pulumiverse_talos import imagefactory
 
-from machineconfig import Schematic
+from talos_stacks.machineconfig import Schematic
 
 
 class BootImages(pulumi.ComponentResource):

@@ -5,10 +5,10 @@ from typing import Any
 
 import pulumi
 
-from machineconfig.generation import arguments
-from machineconfig.model import Patch
-from machinery import Bundle, generate_configuration
-from topology import Node, Topology
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machinery import Bundle, generate_configuration
+from talos_stacks.topology import Node, Topology
 
 
 class MachineConfig(pulumi.ComponentResource):

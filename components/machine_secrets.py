@@ -9,12 +9,12 @@ import pulumi
 import pulumiverse_talos as talos
 from pulumiverse_talos import machine
 
-from machineconfig.secrets_source import SecretsSource
-from machinery import Bundle
-from machinery.secrets import from_properties
-from talosapi import Credentials
-from talosapi.kubeadm import Access
-from topology import Topology
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.kubeadm import Access
+from talos_stacks.machinery import Bundle
+from talos_stacks.machinery.secrets import from_properties
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.topology import Topology
 
 IN_MEMORY = hasattr(os, "memfd_create")
 """Whether this system has files that end with the process: what is secret goes into no other."""

@@ -7,21 +7,22 @@ from pathlib import Path
 
 import pulumi
 
-from components.edits import Edits
-from components.nodes import PLATFORMS
-from components.own_address import locked_out
-from components.ways import check_proxy, found_by_nobody
-from findings import Finding
-from machineconfig import PlanError, make_plan, plan
-from machineconfig.checks import check_all
-from machineconfig.evidence import differences, not_carried, preflight_faults
-from machineconfig.model import Patch, withheld
-from machineconfig.placeholder import filled
-from machineconfig.secrets_source import STORED, TOKEN, SecretsSource, secrets_source
-from machineconfig.strays import strays
-from snapshots.settings import not_recipients
-from topology import Node
-from topology.platforms import PLATFORMS as KINDS
+from talos_stacks.findings import Finding
+from talos_stacks.lifecycle.snapshots.settings import not_recipients
+from talos_stacks.machineconfig import PlanError, make_plan, plan
+from talos_stacks.machineconfig.checks import check_all
+from talos_stacks.machineconfig.model import Patch, withheld
+from talos_stacks.machineconfig.orphaned_patches import strays
+from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.migration.kubeadm.preflight_inputs import differences, not_carried, preflight_faults
+from talos_stacks.migration.secrets_source import STORED, TOKEN, SecretsSource, secrets_source
+from talos_stacks.topology import Node
+from talos_stacks.topology.platforms import PLATFORMS as KINDS
+
+from .changes.analysis import Edits
+from .changes.firewall_lockout import locked_out
+from .nodes import PLATFORMS
+from .state.endpoint_migration import check_proxy, found_by_nobody
 
 PROJECT = Path.cwd()
 """The folder with the stack files, in which the engine starts the program."""

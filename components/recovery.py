@@ -5,16 +5,17 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.plan import PROJECT, refuse
-from findings import Finding
-from snapshots import restoring
-from snapshots.errors import SnapshotError
-from snapshots.places import Place
-from snapshots.sealing import Sealed
-from snapshots.settings import IDENTITY, place_of
-from talosapi import Credentials
-from talosapi.waiting import Patience
-from topology import Node, Topology
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.findings import Finding
+from talos_stacks.lifecycle.snapshots import restore as restoring
+from talos_stacks.lifecycle.snapshots.encryption import Sealed
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, place_of
+from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.topology import Node, Topology
+
+from .plan import PROJECT, refuse
 
 
 @dataclass(frozen=True)

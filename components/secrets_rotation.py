@@ -8,14 +8,15 @@ from typing import Any
 import pulumi
 from pulumiverse_talos import machine
 
-from components.lifecycle import PACKAGE
-from components.machine_secrets import MachineSecrets
-from components.record import Record
-from machinery import Bundle, KeyPair
-from provider.rotated_secrets import AUTHORITIES, KINDS
-from talosapi import Credentials
-from talosapi.kubernetes import Identity
-from topology import Topology
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.lifecycle.rotation.spec import AUTHORITIES, KINDS
+from talos_stacks.machinery import Bundle, KeyPair
+from talos_stacks.topology import Topology
+
+from .machine_secrets import MachineSecrets
+from .resources.node import PACKAGE
+from .state.deployed import Record
 
 Pair = dict[str, str]
 """``crt`` and ``key`` in PEM form; nothing where that of the machine secrets serves."""

@@ -6,10 +6,11 @@ from typing import Any
 
 import pulumi
 
-from components.cluster import Cluster
-from components.nodes.shape import Ground
-from components.plan import Plan, described, prepare, refuse
-from topology.state_check import ONLY_STATE, RESULT_PREFIX
+from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
+
+from .cluster import Cluster
+from .nodes.base import Ground
+from .plan import Plan, described, prepare, refuse
 
 
 async def assemble(config: pulumi.Config) -> dict[str, Any]:
@@ -51,6 +52,6 @@ async def _cluster(plan: Plan, ground: Ground | None) -> dict[str, Any]:
 
 def _foundations() -> ModuleType:
     """Import what makes them when it is asked for: the SDK of a platform is large."""
-    from components import foundation
+    from . import foundation
 
     return foundation

@@ -17,7 +17,7 @@ from tests.network import allow_loopback_only
 from tests.suites import suite_of
 
 if TYPE_CHECKING:
-    from tests.lab.machine.lab import Lab
+    from tests.simulator.machine.lab import Lab
 
 settings.register_profile("tests", derandomize=True, database=None, deadline=None)
 settings.load_profile("tests")
@@ -27,10 +27,10 @@ _COUNTED = {
 }
 """What tests count, by the name of the property."""
 _REAL_KUBERNETES = (
-    "tests/lab/machine/test_kubernetes.py",
-    "tests/stack/test_kubernetes.py",
-    "tests/stack/test_takeover.py",
-    "tests/stack/test_takeover_held_up.py",
+    "tests/simulator/machine/test_kubernetes.py",
+    "tests/e2e/test_kubernetes.py",
+    "tests/e2e/test_takeover.py",
+    "tests/e2e/test_takeover_held_up.py",
 )
 """The files in which CI starts real API servers. Such a lab takes most of a core while it waits: two starve on two."""
 
@@ -106,7 +106,7 @@ def _place(item: pytest.Item) -> tuple[bool, bool, bool]:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator["Lab"]:
     """Three control planes with real etcd and a worker, in the test's own process; one for all tests of a module."""
-    from tests.lab.machine.lab import bring_up, etcd, running
+    from tests.simulator.machine.lab import bring_up, etcd, running
 
     async for lab in running(tmp_path_factory.mktemp("cluster"), etcd()):
         await bring_up(lab)

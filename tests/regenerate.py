@@ -3,8 +3,8 @@
 import sys
 from pathlib import Path
 
-from tests.kubeadm import golden as kubeadm
 from tests.machineconfig import golden
+from tests.migration.kubeadm import golden as kubeadm
 
 
 def main() -> None:

@@ -20,6 +20,6 @@ def test_every_entry_matches_a_test():
 
 
 def test_fast_suite_covers_every_tested_package_the_contract_and_whole_stacks():
-    folders = {path.name for path in (ROOT / "tests").iterdir() if (ROOT / path.name / "__init__.py").exists()}
-    suites = {name: set(map(suite_of, ids_in(ROOT / "tests" / name))) for name in (*folders, "contract", "stack")}
-    assert folders and [name for name in suites if "fast" not in suites[name]] == []
+    packages = {path.parent.name for path in ROOT.glob("talos_stacks/*/__init__.py")} | {"components", "tools"}
+    suites = {name: set(map(suite_of, ids_in(ROOT / "tests" / name))) for name in (*packages, "contract", "e2e")}
+    assert [name for name in suites if "fast" not in suites[name]] == []

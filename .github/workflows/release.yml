@@ -23,7 +23,7 @@ jobs:
           make setup
           test "v$(.venv/bin/hatchling version)" = "$GITHUB_REF_NAME"
           install -m 600 /dev/stdin "$RUNNER_TEMP/key" <<<"$SIGNING_KEY"
-          release/build "$RUNNER_TEMP/key"
+          tools/release/build "$RUNNER_TEMP/key"
           rm "$RUNNER_TEMP/key"
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}

@@ -6,9 +6,10 @@ from typing import Any
 import pulumi
 from pulumiverse_scaleway import databases, secrets
 
-from components.lifecycle import PACKAGE
-from components.nodes.scaleway.identity import Place
-from topology.platforms.scaleway import foundation
+from talos_stacks.topology.platforms.scaleway import foundation
+
+from ..nodes.scaleway.provider import Place
+from ..resources.node import PACKAGE
 
 
 @dataclass(frozen=True)

@@ -8,14 +8,15 @@ from pulumiverse_scaleway import network as vpc
 from pulumiverse_scaleway import object as storage
 from pulumiverse_scaleway import registry, secrets
 
-from components.foundation.database import Database, DatabaseArgs
-from components.lifecycle import PACKAGE
-from components.nodes.scaleway.identity import Keys, Place, provider
-from components.nodes.scaleway.network import Network, private_network, public_gateway, way_out
-from components.nodes.shape import Ground
-from components.plan import refuse
-from topology import TopologyError
-from topology.platforms.scaleway import foundation
+from talos_stacks.topology import TopologyError
+from talos_stacks.topology.platforms.scaleway import foundation
+
+from ..nodes.base import Ground
+from ..nodes.scaleway.network import Network, private_network, public_gateway, way_out
+from ..nodes.scaleway.provider import Keys, Place, provider
+from ..plan import refuse
+from ..resources.node import PACKAGE
+from .database import Database, DatabaseArgs
 
 
 class Guard(pulumi.CustomResource):
@@ -27,7 +28,7 @@ class Guard(pulumi.CustomResource):
     def __init__(
         self, name: str, network: pulumi.Input[str], gateway: pulumi.Input[str] | None, opts: pulumi.ResourceOptions
     ) -> None:
-        """Take what ``provider/guard.py`` describes: the network, and its way out where there is one."""
+        """Take what ``foundation_guard`` describes: the network, and its way out where there is one."""
         super().__init__(f"{PACKAGE}:index:Guard", name, {"network": network, "gateway": gateway}, opts)
 
 

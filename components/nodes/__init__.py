@@ -2,29 +2,29 @@
 
 from collections.abc import Callable, Mapping
 
-from components.nodes.shape import PlatformModule
+from .base import PlatformModule
 
 
 def _bare_metal() -> PlatformModule:
-    from components.nodes import bare_metal
+    from . import bare_metal
 
     return bare_metal
 
 
 def _openstack() -> PlatformModule:
-    from components.nodes import openstack
+    from . import openstack
 
     return openstack
 
 
 def _proxmox() -> PlatformModule:
-    from components.nodes import proxmox
+    from . import proxmox
 
     return proxmox
 
 
 def _scaleway() -> PlatformModule:
-    from components.nodes import scaleway
+    from . import scaleway
 
     return scaleway
 

@@ -4,10 +4,11 @@ from collections.abc import Iterable, Mapping
 
 import pulumi
 
-from components.edits import Words
-from components.nodes.shape import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode
-from topology import Node as NodeModel
-from topology import Topology
+from talos_stacks.topology import Node as NodeModel
+from talos_stacks.topology import Topology
+
+from ..changes.analysis import Words
+from .base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode
 
 WORDS = Words(
     leaves="; it is then yours to use or to switch off",

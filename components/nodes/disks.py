@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from components.nodes.shape import PlatformModule
-from findings import Finding
-from topology import Topology
+from talos_stacks.findings import Finding
+from talos_stacks.topology import Topology
+
+from .base import PlatformModule
 
 
 def too_small(module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:

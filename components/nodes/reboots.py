@@ -6,10 +6,11 @@ from typing import Any
 
 import pulumi
 
-from components.nodes.adopting import differences
-from components.upgrades import few_of, without_api
-from machineconfig.impact import Impact
-from topology import Topology
+from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.topology import Topology
+
+from ..changes.talos_upgrade import few_of, without_api
+from .imports import differences
 
 _GROWS = "size"
 """Of a disk: that is done while the machine runs."""

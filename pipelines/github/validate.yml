@@ -44,7 +44,7 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/talos-stacks
-          key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'engine/tools/*/go.sum', 'lab/tools/*/go.sum') }}
+          key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'talos_stacks/pulumi_cli/tools/*/go.sum', 'talos_stacks/simulator/tools/*/go.sum') }}
       # The lab is a network namespace, which this runner allows nobody but root by default.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: make rehearse STACK="$STACK"

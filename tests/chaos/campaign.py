@@ -12,10 +12,10 @@ from random import Random
 
 import pytest
 
-from lab import control
+from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
 from tests.chaos.operations import COMMANDS, EDITS, Act, nodes, without_retired
-from tests.stack.rehearsal import Json
+from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
 FAULTS: Mapping[str, Mapping[str, float]] = {

@@ -5,10 +5,10 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from lab import control
-from snapshots import keys
-from tests.stack.killing import LONGEST_RUN, holder_of_the_lock, output_of, recover, started, watch
-from tests.stack.rehearsal import CHECKOUT, Json, Rehearsal
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.simulator import control
+from tests.e2e.support.killing import LONGEST_RUN, holder_of_the_lock, output_of, recover, started, watch
+from tests.e2e.support.rehearsal import CHECKOUT, Json, Rehearsal
 
 WORTH_A_KILL = {"configuration", "installed", "reboot", "boot", "etcd-voting", "etcd-left", "reset", "upgraded"}
 
@@ -70,7 +70,7 @@ class Cluster(Rehearsal):
         kubeconfig = self.run.folder / "kubeconfig.test"
         kubeconfig.touch(mode=0o600)
         kubeconfig.write_text(self.outputs(secrets=True)["kubeconfig"])
-        found = json.loads(self.command(sys.executable, str(CHECKOUT / "tests/stack/nodes.py"), str(kubeconfig)))
+        found = json.loads(self.command(sys.executable, str(CHECKOUT / "tests/e2e/support/nodes.py"), str(kubeconfig)))
         names = {each["name"] for each in self.topology["nodes"]}
         return [*self.steps(), *(name for name, marks in found.items() if marks), *(names ^ found.keys())]
 
@@ -81,4 +81,4 @@ class Cluster(Rehearsal):
     def talos_stacks(self, *arguments: str) -> str:
         """Run one of the program's own commands inside the lab, and return what it printed."""
         where = ("--project", str(self.project), "--stack", self.stack)
-        return self.command(sys.executable, "-m", "cli", *arguments, *where)
+        return self.command(sys.executable, "-m", "talos_stacks.cli", *arguments, *where)

@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from random import Random
 
-from lab import control
+from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
-from tests.stack.rehearsal import Json
+from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
 Act = Callable[[Cluster, Random], str]

@@ -16,27 +16,27 @@ from typing import Any
 
 import pulumi
 
-from components.lifecycle import control_planes, way_of
-from components.rollout import Rollout
-from kubeapi import nodes
-from lab.standin.talos.configuration_apply import ConfigurationApply
-from machineconfig import make_plan
-from machineconfig.generation import arguments
-from machineconfig.impact import effects_of
-from machinery import Bundle, client_certificate, generate_configuration
-from machinery.secrets import encoded
-from provider import refreshing
-from provider.ending import end
-from provider.machine import Machine
-from provider.membership import Membership
-from provider.node import ready_api
-from provider.release import Release
-from provider.upgrade import bring
-from talosapi import Credentials
-from talosapi.fleet import Fleet
-from talosapi.waiting import Patience
-from tests.stack.nodes import marks
-from topology import Node
+from components.resources.node import control_planes, way_of
+from components.rollout.hooks import Rollout
+from talos_stacks.clients.kubernetes import nodes
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node_removal.run import end
+from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.provider import refresh as refreshing
+from talos_stacks.lifecycle.talos_upgrade.run import bring
+from talos_stacks.lifecycle.talos_upgrade.spec import Release
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.impact import effects_of
+from talos_stacks.machinery import Bundle, client_certificate, generate_configuration
+from talos_stacks.machinery.secrets import encoded
+from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
+from talos_stacks.topology import Node
+from tests.e2e.support.nodes import marks
 
 Known = dict[str, dict[str, str]]
 

@@ -9,13 +9,13 @@ from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 from typing import Any
 
-from cli.main import main
-from lab import namespace
-from lab.project import add_machines
-from lab.stackfile import read
-from machinery import generate_secrets
-from machinery.secrets import write_secrets_yaml
-from snapshots import restoring
+from talos_stacks.cli.main import main
+from talos_stacks.lifecycle.snapshots import restore as restoring
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.simulator import namespace
+from talos_stacks.simulator.project import add_machines
+from talos_stacks.simulator.stackfile import read
 from tests.chaos import run
 from tests.chaos.cluster import Cluster
 

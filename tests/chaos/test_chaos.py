@@ -12,7 +12,7 @@ import pytest
 from tests.chaos.campaign import campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.swift import SwiftCluster
-from tests.stack.rehearsal import CHECKOUT
+from tests.e2e.support.rehearsal import CHECKOUT
 
 pytestmark = pytest.mark.stack
 

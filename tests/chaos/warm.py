@@ -2,8 +2,8 @@
 
 import yaml
 
-from machineconfig import make_plan
-from tests.stack.rehearsal import CHECKOUT
+from talos_stacks.machineconfig import make_plan
+from tests.e2e.support.rehearsal import CHECKOUT
 
 make_plan(
     yaml.safe_load((CHECKOUT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"],

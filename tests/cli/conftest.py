@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from cli.main import main
-from machinery import Bundle, client_certificate, generate_secrets, talosconfig
-from talosapi import Credentials
+from talos_stacks.cli.main import main
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.machinery import Bundle, client_certificate, generate_secrets, talosconfig
 from tests.cli.fleet import Fleet
 
 ROOT = Path(__file__).parents[2]
@@ -40,8 +40,8 @@ def fleet(checkout: Path, bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> Fl
     client = client_certificate(bundle.os)
     credentials = Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode())
     found = Fleet(checkout, bundle, credentials)
-    monkeypatch.setattr("cli.state.read", found.state)
-    monkeypatch.setattr("cli.running.ask", found.ask)
+    monkeypatch.setattr("talos_stacks.cli.state.read", found.state)
+    monkeypatch.setattr("talos_stacks.cli.running_configs.ask", found.ask)
     (checkout / "talosconfig").write_text(talosconfig("lab", bundle.os.crt, client))
     return found
 

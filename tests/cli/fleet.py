@@ -4,13 +4,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cli.final import prepare
-from cli.running import Answer
-from cli.stackfile import StackFile, read
-from cli.state import State
-from machinery import Bundle
-from talosapi import Credentials
-from topology import Node
+from talos_stacks.cli.rendered_configs import prepare
+from talos_stacks.cli.running_configs import Answer
+from talos_stacks.cli.stackfile import StackFile, read
+from talos_stacks.cli.state import State
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.machinery import Bundle
+from talos_stacks.topology import Node
 
 
 @dataclass

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 import yaml
 
-from cli import state
-from cli.main import main
-from machinery import client_certificate, talosconfig
-from snapshots import keys
-from tests.lab.machine.lab import Lab
+from talos_stacks.cli import state
+from talos_stacks.cli.main import main
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.machinery import client_certificate, talosconfig
+from tests.simulator.machine.lab import Lab
 
 IDENTITY = keys.new_identity()
 
@@ -57,7 +57,7 @@ class Commands:
         """Let the commands find the state."""
         credentials = self.lab.credentials()
         found = state.State(self.lab.secrets, credentials, self.config, client=credentials.crt)
-        monkeypatch.setattr("cli.state.read", lambda _: found)
+        monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: found)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
 

@@ -1,4 +1,4 @@
-"""Credentials for operators: what is handed out, what is noted, what is refused. Machines are asked in tests/lab."""
+"""Credentials for operators: what is handed out, what is noted, what is refused. Machines are asked in tests/simulator."""
 
 import base64
 import json
@@ -10,10 +10,10 @@ import pytest
 import yaml
 from cryptography import x509
 
-from cli import access, audit, state
-from cli.main import main
-from machinery import Bundle, generate_secrets
-from talosapi import Credentials
+from talos_stacks.cli import access, audit, state
+from talos_stacks.cli.main import main
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.machinery import Bundle, generate_secrets
 
 SECRETS = generate_secrets()
 

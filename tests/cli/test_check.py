@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from machineconfig.checks import CHECKS
+from talos_stacks.machineconfig.checks import CHECKS
 from tests.cli.conftest import ROOT, Run
-from tests.kubeadm.authorities import pki, write
-from tests.kubeadm.clusters import configuration
+from tests.migration.kubeadm.authorities import pki, write
+from tests.migration.kubeadm.clusters import configuration
 
 TAINT = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
 

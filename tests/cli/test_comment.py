@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.main import main
+from talos_stacks.cli.main import main
 from tests.cli.hosts import TOKEN, Api, serving
 
 

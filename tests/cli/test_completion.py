@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.main import COMMANDS, parser
+from talos_stacks.cli.main import COMMANDS, parser
 from tests.cli.conftest import ROOT, Run
 
 

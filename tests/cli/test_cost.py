@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from cli.cost import bill
-from cli.cost.bill import Part, PriceList
-from cli.cost.platforms import PLATFORMS, scaleway
+from talos_stacks.cli.cost import bill
+from talos_stacks.cli.cost.bill import Part, PriceList
+from talos_stacks.cli.cost.platforms import PLATFORMS, scaleway
+from talos_stacks.topology import Topology, load
+from talos_stacks.topology.platforms.scaleway.foundation import load_foundation
 from tests.cli.conftest import ROOT, Run
 from tests.topology.stacks import valid
 from tests.topology.test_foundation import ID, staging
-from topology import Topology, load
-from topology.platforms.scaleway.foundation import load_foundation
 
-LISTS = sorted((ROOT / "cli/cost/prices").glob("*.toml"))
+LISTS = sorted((ROOT / "talos_stacks/cli/cost/prices").glob("*.toml"))
 
 
 def test_a_stack_is_listed_part_by_part_and_the_total_says_what_is_not_in_it(run: Run) -> None:

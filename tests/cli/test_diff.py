@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from cli import running
-from cli.errors import CliError
-from cli.running import Answer
-from machinery import Bundle, KeyPair, generate_secrets, talosconfig
-from talosapi import Credentials
+from talos_stacks.cli import running_configs as running
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.running_configs import Answer
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
 from tests.cli.conftest import Run
 from tests.cli.fleet import Fleet
 
@@ -178,7 +178,7 @@ class TestRevisions:
 
 
 class TestMachines:
-    """Against machines that answer from memory; tests/stack does the same in the lab."""
+    """Against machines that answer from memory; tests/e2e does the same in the lab."""
 
     @pytest.fixture
     def machines(self, checkout: Path, fleet: Fleet) -> dict[str, str]:
@@ -277,9 +277,10 @@ class TestMachines:
         fleet: Fleet,
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
-        monkeypatch.setattr("cli.state.read", lambda stack: replace(fleet.state(stack), applied=applied))
+        monkeypatch.setattr("talos_stacks.cli.state.read", lambda stack: replace(fleet.state(stack), applied=applied))
         monkeypatch.setattr(
-            "cli.running.ask", lambda nodes, _: [Answer(nodes[0], error="it is in maintenance mode", waits=True)]
+            "talos_stacks.cli.running_configs.ask",
+            lambda nodes, _: [Answer(nodes[0], error="it is in maintenance mode", waits=True)],
         )
         _, _, err = run("diff", "--node", "lab-worker-01")
         assert err.startswith(
@@ -299,7 +300,7 @@ class TestMachines:
     def test_with_a_talosconfig_secrets_are_not_compared(
         self, run: Run, machines: dict[str, str], monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr("cli.state.read", None)
+        monkeypatch.setattr("talos_stacks.cli.state.read", None)
         code, out, err = run("diff", "--talosconfig", "talosconfig")
         assert (code, out) == (0, "no difference (5 nodes)\n")
         assert err.startswith("warning: secrets are not compared")

@@ -13,14 +13,14 @@ from typing import Any
 
 import pytest
 
-from cli import plugins as known
-from cli.doctor.looking import Subject
-from cli.doctor.machine import engine, environment, plugins
-from cli.doctor.network import clock
-from cli.doctor.proxy import proxy
+from talos_stacks.cli import plugins as known
+from talos_stacks.cli.doctor.machine import engine, environment, plugins
+from talos_stacks.cli.doctor.network import clock
+from talos_stacks.cli.doctor.proxy import proxy
+from talos_stacks.cli.doctor.results import Subject
+from talos_stacks.topology import load
 from tests.cli.conftest import Run
-from tests.stack.small import small
-from topology import load
+from tests.e2e.support.small import small
 
 
 @pytest.fixture(autouse=True)
@@ -59,7 +59,7 @@ def test_a_stack_that_is_not_in_the_backend_is_said_once(
 ) -> None:
     (tmp_path / "state").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
-    monkeypatch.setattr("cli.doctor.network._hears", lambda _: True)
+    monkeypatch.setattr("talos_stacks.cli.doctor.network._hears", lambda _: True)
     seen = looked(run, "--stack", "lab")
     assert seen["backend"]["state"] == "notice" and "on this machine alone" in seen["backend"]["says"]
     assert seen["stack"]["state"] == "bad" and seen["stack"]["cure"].endswith(" stack init lab")
@@ -128,7 +128,7 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
         (tmp_path / name).write_text(f"#!/bin/sh\necho v{version}\n")
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    monkeypatch.setattr("cli.doctor.machine.installed", lambda _: tmp_path / "other")
+    monkeypatch.setattr("talos_stacks.cli.doctor.machine.installed", lambda _: tmp_path / "other")
     used, on_path = engine(Subject(tmp_path, None, None))
     assert (used.state, on_path.state) == ("good", "notice") and "is pulumi 3.259.0" in on_path.says
 

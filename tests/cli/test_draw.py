@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from cli import draw, schema
-from cli.main import main
-from cli.picture import CROWD, picture
-from cli.stackfile import read
-from stackfile import names as stacks
+from talos_stacks.cli import draw, schema
+from talos_stacks.cli.diagram import CROWD, picture
+from talos_stacks.cli.main import main
+from talos_stacks.cli.stackfile import read
+from talos_stacks.topology import load
+from talos_stacks.topology.stackfile import names as stacks
 from tests.machineconfig.stacks import stack
 from tests.topology.stacks import valid
-from topology import load
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from lab.machine.hardware import Disk
+from talos_stacks.simulator.machine.hardware import Disk
 from tests.cli.machines import Commands
-from tests.lab.machine.lab import Lab, until
+from tests.simulator.machine.lab import Lab, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -75,7 +75,9 @@ async def test_one_of_two_control_planes_is_wiped_only_where_the_stack_accepts_i
     machine.hardware = replace(machine.hardware, disks=(*machine.hardware.disks, Disk("/dev/sdb")))
     commands.cluster["nodes"].pop(2)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("provider.node.nodes.cordon", None)  # nothing is changed before the quorum is asked
+        patch.setattr(
+            "talos_stacks.lifecycle.node.kubernetes_node.nodes.cordon", None
+        )  # nothing is changed before the quorum is asked
         code, _, said = await commands.run("wipe", "cp2", "/dev/sdb", "--yes")
     assert code == 1 and "etcd has 2 voters" in said and "if two are intended, set rollout.acceptQuorumLoss" in said
     assert not commands.lab.events("reset", "cp2")

@@ -4,14 +4,14 @@ from pathlib import Path
 
 import pytest
 
-from lab.machine.gateway import Gateway
-from snapshots import keys
-from snapshots.sealing import Sealed
-from talosapi import Client
-from talosapi.results import ClusterMember
+from talos_stacks.clients.talos import Client
+from talos_stacks.clients.talos.models import ClusterMember
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.encryption import Sealed
+from talos_stacks.simulator.machine.services.etcd_client import Gateway
 from tests.cli.machines import IDENTITY, Commands
-from tests.lab.machine.lab import Lab, until
-from tests.lab.machine.test_etcd import state as etcd_state
+from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.test_etcd import state as etcd_state
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -161,8 +161,8 @@ async def healthy(lab: Lab, name: str) -> bool:
 
 async def test_a_key_is_made_once_and_kept_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     kept: dict[str, str] = {}
-    monkeypatch.setattr("cli.backend.config", lambda _: kept)
-    monkeypatch.setattr("cli.backend.set_secret", lambda _, key, value: kept.update({key: value}))
+    monkeypatch.setattr("talos_stacks.cli.backend.config", lambda _: kept)
+    monkeypatch.setattr("talos_stacks.cli.backend.set_secret", lambda _, key, value: kept.update({key: value}))
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(kept) == ["snapshotIdentity"]
     assert out.strip() == keys.recipient_of(kept["snapshotIdentity"])
@@ -240,7 +240,7 @@ async def leaderless(lab: Lab, name: str) -> bool:
 async def test_a_lost_majority_is_restored_after_a_kill_too_and_has_every_key(
     commands: Commands, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("snapshots.restoring.HOLDS", 2.0)
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.HOLDS", 2.0)
     for number in range(100):
         await member(commands.lab, "cp1").put(f"canary/{number}", str(number).encode())
     good = commands.folder / "good.db.age"
@@ -257,10 +257,10 @@ async def test_a_lost_majority_is_restored_after_a_kill_too_and_has_every_key(
     assert "all of /var (the EPHEMERAL partition) is erased on cp1" in err and "run workloads" not in err
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("cli.etcd.restore._Note.write", killed)
+        patch.setattr("talos_stacks.cli.etcd.restore._Note.write", killed)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("snapshots.restoring.until_whole", killed)
+        patch.setattr("talos_stacks.lifecycle.snapshots.restore.until_whole", killed)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     commands.lab.faults.clear("cp2")
     code, out, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")

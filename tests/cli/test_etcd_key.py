@@ -6,10 +6,10 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from cli import backend, stackfile
-from cli.main import main
-from snapshots import keys
-from snapshots.settings import IDENTITY
+from talos_stacks.cli import backend, stackfile
+from talos_stacks.cli.main import main
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from tests.cli.conftest import ROOT
 
 

@@ -1,14 +1,14 @@
 """What `talos-stacks status` makes of what was seen."""
 
-from cli.status.asking import Seen
-from cli.status.judging import _of_cluster, _todo
-from cli.status.wanted import Wanted
-from talosapi.members import Etcd, View
-from talosapi.report import Report
-from talosapi.results import EtcdMember
-from talosapi.upkeep import Upkeep
+from talos_stacks.cli.status.collect import Seen
+from talos_stacks.cli.status.desired import Wanted
+from talos_stacks.cli.status.evaluate import _of_cluster, _todo
+from talos_stacks.clients.talos.etcd_maintenance import Upkeep
+from talos_stacks.clients.talos.members import Etcd, View
+from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.topology import load
 from tests.topology.stacks import valid
-from topology import load
 
 
 def told(report: Report) -> list[str]:

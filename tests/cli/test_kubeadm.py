@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from machinery import read_secrets_yaml
+from talos_stacks.machinery import read_secrets_yaml
 from tests.cli.conftest import Run
-from tests.kubeadm.authorities import TOKEN, packed, pki, write
+from tests.migration.kubeadm.authorities import TOKEN, packed, pki, write
 
 Kept = dict[str, str]
 
@@ -24,8 +24,8 @@ def kept(checkout: Path, files: Mapping[str, str], monkeypatch: pytest.MonkeyPat
     """The secrets of the stack, beside a checkout with `pki` and `token`."""
     write({**{f"pki/{name}": text for name, text in files.items()}, "token": f"{TOKEN}\n"}, checkout)
     found: Kept = {}
-    monkeypatch.setattr("cli.backend.config", lambda _: found)
-    monkeypatch.setattr("cli.backend.set_secret", lambda _, key, value: found.update({key: value}))
+    monkeypatch.setattr("talos_stacks.cli.backend.config", lambda _: found)
+    monkeypatch.setattr("talos_stacks.cli.backend.set_secret", lambda _, key, value: found.update({key: value}))
     return found
 
 

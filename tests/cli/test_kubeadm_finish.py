@@ -9,18 +9,18 @@ from typing import Any
 
 import pytest
 
-from cli.preview.engine import Digest, Step
-from cli.state import State
-from kubeadm.leftovers import NODES, TOKENS
-from kubeapi import Client
-from machinery import Bundle, client_certificate, generate_secrets
-from machinery.clients import kubeconfig_of
-from talosapi.members import View
-from talosapi.results import EtcdMember
+from talos_stacks.cli.preview.engine import Digest, Step
+from talos_stacks.cli.state import State
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.talos.members import View
+from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
+from talos_stacks.machinery.clients import kubeconfig_of
+from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
 from tests.cli.conftest import Run
 from tests.cli.fleet import Fleet
-from tests.kubeadm import test_leftovers
-from tests.kubeapi.store import Store
+from tests.clients.kubernetes.store import Store
+from tests.migration.kubeadm import test_leftovers
 
 PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
 NAMESPACE = "/api/v1/namespaces/kube-system"
@@ -62,9 +62,9 @@ def cluster(fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> Cluster:
         members = tuple(EtcdMember(n, name, (), (), False) for n, name in enumerate(found.members, 1))
         return [View(name, "", True, members, n, in_file=name in PLANES) for n, name in enumerate(found.members, 1)]
 
-    monkeypatch.setattr("cli.kubeadm.ending.ready_api", api)
-    monkeypatch.setattr("cli.kubeadm.ending.etcd.views", views)
-    monkeypatch.setattr("cli.state.read", lambda _: found.known)
+    monkeypatch.setattr("talos_stacks.cli.kubeadm.cleanup.ready_api", api)
+    monkeypatch.setattr("talos_stacks.cli.kubeadm.cleanup.etcd.views", views)
+    monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: found.known)
     return found
 
 
@@ -108,8 +108,8 @@ def test_the_token_is_replaced_in_a_run_that_does_nothing_else(
         cluster.store.put(f"{TOKENS}/bootstrap-token-newnew", "", **new)
         cluster.knows(bundle=replace(cluster.known.bundle, bootstrap_token="newnew.0123456789abcdef"))
 
-    monkeypatch.setattr("cli.kubeadm.finish.ask", lambda _: Digest(tuple(steps), (), ()))
-    monkeypatch.setattr("cli.kubeadm.finish.rotate", rotate)
+    monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.ask", lambda _: Digest(tuple(steps), (), ()))
+    monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.rotate", rotate)
     code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 1 and "`make up STACK=lab`, then this again" in err
     assert not cluster.store.calls and not rotated

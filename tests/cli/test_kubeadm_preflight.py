@@ -16,15 +16,15 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from cryptography.x509.oid import NameOID
 
-from cli.kubeadm import preflight, reading
-from kubeadm.preflight import LISTS
-from kubeapi import Client
-from machinery import Bundle, client_certificate
-from machinery.yaml import load
-from talosapi import https
+from talos_stacks.cli.kubeadm import preflight, reading
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.talos import https
+from talos_stacks.machinery import Bundle, client_certificate
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.migration.kubeadm.preflight import LISTS
 from tests.cli.conftest import Run
-from tests.kubeadm import golden
-from tests.kubeadm.clusters import configuration
+from tests.migration.kubeadm import golden
+from tests.migration.kubeadm.clusters import configuration
 
 TOKEN = "abcdef.0123456789abcdef"
 

@@ -7,11 +7,11 @@ from typing import Any
 import httpx
 import pytest
 
-from cli.kubeadm import reading
-from kubeapi import Client
+from talos_stacks.cli.kubeadm import reading
+from talos_stacks.clients.kubernetes import Client
 from tests.cli.conftest import Run
-from tests.kubeadm import golden
-from tests.kubeadm.clusters import arguments, configuration
+from tests.migration.kubeadm import golden
+from tests.migration.kubeadm.clusters import arguments, configuration
 
 ENCRYPTION = """kind: EncryptionConfiguration
 resources: [{ resources: [secrets], providers: [{ secretbox: { keys: [{ name: key2, secret: c2VjcmV0 }] } }] }]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.main import COMMANDS
+from talos_stacks.cli.main import COMMANDS
 from tests.cli.conftest import ROOT, Run
 
 
@@ -48,7 +48,7 @@ def test_an_unexpected_error_shows_its_kind_and_place_and_not_its_text(
     def fail(*_: object, **__: object) -> None:
         raise ValueError("hunter2")
 
-    monkeypatch.setattr("cli.render.prepare", fail)
+    monkeypatch.setattr("talos_stacks.cli.render.prepare", fail)
     code, out, err = run("render")
     assert (code, out) == (1, "")
     assert err.startswith("error: an internal error: ValueError in test_main.py line ") and "hunter2" not in err
@@ -56,7 +56,7 @@ def test_an_unexpected_error_shows_its_kind_and_place_and_not_its_text(
 
 def test_colour_is_for_terminals_alone(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("NO_COLOR")
-    command = [sys.executable, "-m", "cli", "explain", "lab-worker-01", "version"]
+    command = [sys.executable, "-m", "talos_stacks.cli", "explain", "lab-worker-01", "version"]
     ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     assert ended.stdout == "version = v1alpha1\n  set by Talos defaults for worker, contract v1.13\n"
 
@@ -71,7 +71,7 @@ def test_the_console_script_is_the_same_command() -> None:
     script = Path(sys.executable).with_name("talos-stacks")
     texts = [
         subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
-        for command in ([str(script), "--help"], [sys.executable, "-m", "cli", "--help"])
+        for command in ([str(script), "--help"], [sys.executable, "-m", "talos_stacks.cli", "--help"])
     ]
     assert texts[0] == texts[1] and "usage: talos-stacks" in texts[0]
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import yaml
 
-from machineconfig import make_plan
-from machineconfig.checks.configuration import Final, made
-from machineconfig.placeholder import placeholder
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.conftest import ROOT, Run
 

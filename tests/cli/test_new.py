@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from cli.new.files import project_files
+from talos_stacks.cli.new.files import project_files
 from tests.cli.conftest import ROOT, Run
 
 MACHINES = {
@@ -183,7 +183,7 @@ def test_a_folder_with_other_things_is_left_alone(run: Run, tmp_path: Path) -> N
 
 def test_a_person_is_asked_and_may_correct_what_was_wrong(tmp_path: Path) -> None:
     ours, theirs = pty.openpty()
-    command = [sys.executable, "-m", "cli", "new", str(tmp_path / "home")]
+    command = [sys.executable, "-m", "talos_stacks.cli", "new", str(tmp_path / "home")]
     # The second control plane's address is the VIP's; the second time only that is typed again.
     first = ["baremetal", "bare-metal", "", "10.0.0.11", "10.0.0.5", "", "", "10.0.0.5", "", DISK]
     second = ["", "", "", "none", "", "", "", "", ""]

@@ -1,9 +1,9 @@
 """What `talos-stacks status` says of machines that are open to the Internet."""
 
-from cli.status.gateway import Opened, findings
-from talosapi.report import Report
+from talos_stacks.cli.status.gateway import Opened, findings
+from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.topology import load
 from tests.topology.stacks import valid
-from topology import load
 
 
 def test_a_machine_in_maintenance_mode_behind_an_open_port_is_named_as_a_risk() -> None:

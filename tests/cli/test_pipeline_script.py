@@ -1,4 +1,4 @@
-"""The script of the pipelines where a command fails: tests/stack/test_pipelines.py has the rest."""
+"""The script of the pipelines where a command fails: tests/e2e/test_pipelines.py has the rest."""
 
 import shutil
 import subprocess

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from cli.preview import markdown
-from cli.preview.changes import Changed, Moved, Preview, preview
-from cli.preview.engine import Digest, ask
-from cli.preview.text import lines
-from cli.stackfile import read
-from machineconfig.impact import Impact
+from talos_stacks.cli.preview import markdown
+from talos_stacks.cli.preview.changes import Changed, Moved, Preview, preview
+from talos_stacks.cli.preview.engine import Digest, ask
+from talos_stacks.cli.preview.text import lines
+from talos_stacks.cli.stackfile import read
+from talos_stacks.machineconfig.impact import Impact
 from tests.cli.fleet import Fleet
 
 RECORDED = Path(__file__).with_name("drift.json")
@@ -44,7 +44,7 @@ def test_what_a_refresh_saw_is_told_by_what_it_means(
     engine = tmp_path / "pulumi"
     engine.write_text(f"#!/bin/sh\ncat {RECORDED}\n")
     engine.chmod(0o755)
-    monkeypatch.setattr("cli.preview.engine.engine", lambda: engine)
+    monkeypatch.setattr("talos_stacks.cli.preview.engine.engine", lambda: engine)
     found = Preview.of("lab", ask(read("lab", checkout), "--refresh"))
     kubelet, worker = "ghcr.io/siderolabs/kubelet", ("lab-worker-02",)
     assert found.kubernetes == (Moved(f"{kubelet}:v1.36.1", f"{kubelet}:v1.36.2", worker),)
@@ -61,7 +61,7 @@ def test_exit_code_of_the_program_is_a_reason_only_if_there_is_no_other(reasons,
     engine = tmp_path / "pulumi"
     engine.write_text(f"#!/bin/sh\ncat {tmp_path}/preview.json\n")
     engine.chmod(0o755)
-    monkeypatch.setattr("cli.preview.engine.engine", lambda: engine)
+    monkeypatch.setattr("talos_stacks.cli.preview.engine.engine", lambda: engine)
     assert list(ask(read("lab", checkout)).errors) == (reasons or [exited])
 
 

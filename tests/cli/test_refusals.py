@@ -2,7 +2,7 @@
 
 import pytest
 
-from machinery import ConfigError
+from talos_stacks.machinery import ConfigError
 from tests.cli.conftest import Run
 from tests.cli.fleet import Fleet
 
@@ -48,6 +48,6 @@ def test_what_refuses_real_secrets_is_not_quoted(run: Run, fleet: Fleet, monkeyp
     def refuse(_: object) -> str:
         raise ConfigError("refused: correcthorse")
 
-    monkeypatch.setattr("cli.final.generate_configuration", refuse)
+    monkeypatch.setattr("talos_stacks.cli.rendered_configs.generate_configuration", refuse)
     code, out, err = run("diff", "--node", "lab-controlplane-01")
     assert (code, out) == (1, "") and "lab-controlplane-01: is refused" in err and "correcthorse" not in err

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from cli.stackfile import StackFile
-from cli.state import State
-from machineconfig.placeholder import placeholder
-from machinery import Bundle, client_certificate
-from talosapi import Credentials
+from talos_stacks.cli.stackfile import StackFile
+from talos_stacks.cli.state import State
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.machineconfig.placeholder import placeholder
+from talos_stacks.machinery import Bundle, client_certificate
 from tests.cli.conftest import ROOT, Run
 
 SECRET = "hunter2-registry"
@@ -29,7 +29,7 @@ def state(bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> State:
     def read(stack: StackFile) -> State:
         return found
 
-    monkeypatch.setattr("cli.state.read", read)
+    monkeypatch.setattr("talos_stacks.cli.state.read", read)
     return found
 
 

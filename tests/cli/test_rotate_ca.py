@@ -8,18 +8,18 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from cli import state
-from cli.living import taken, topology_of
-from cli.main import main
-from cli.running import Answer
-from cli.stackfile import read
-from machinery import Bundle, client_certificate, generate_secrets
-from machinery.secrets import KeyPair
-from provider import authorities
-from talosapi import Credentials
+from talos_stacks.cli import state
+from talos_stacks.cli.cluster_context import taken, topology_of
+from talos_stacks.cli.main import main
+from talos_stacks.cli.running_configs import Answer
+from talos_stacks.cli.stackfile import read
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.lifecycle.rotation import generate as authorities
+from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
+from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.topology import Node
 from tests.cli import test_state
 from tests.cli.test_state import exported, secret
-from topology import Node
 
 APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "a::cp", "inputs": {}}
 
@@ -90,7 +90,7 @@ def test_while_machines_get_it_they_are_called_with_the_one_that_they_take(
         let_in = any(issued_by(credentials.crt, pairs[int(number)]) for number in takes)
         return tuple(Answer(node, error="" if let_in else "closed the connection") for node in nodes)
 
-    monkeypatch.setattr("cli.running.ask", ask)
+    monkeypatch.setattr("talos_stacks.cli.running_configs.ask", ask)
     stack = read("lab", checkout)
     known = state.read(stack)
     assert known.rotating == ("talos",)

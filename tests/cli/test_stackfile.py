@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import CliError
-from cli.stackfile import read
-from engine.tools import PULUMI, binary
-from findings import NOTHING, Finding, path_of
-from stackfile import StackFileError
-from stackfile import names as stacks
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.stackfile import read
+from talos_stacks.findings import NOTHING, Finding, path_of
+from talos_stacks.pulumi_cli.tools import PULUMI, binary
+from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.topology.stackfile import names as stacks
 
 CLUSTER = "config:\n  talos-stacks:cluster:\n    name: a\n    flag: off\n"
 # As `pulumi config --json` of the engine prints them.

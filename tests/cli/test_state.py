@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from cli import state
-from cli.errors import CliError
-from cli.stackfile import read
-from engine.tools import PULUMI, cache
-from machinery import Bundle, KeyPair, client_certificate, generate_secrets
+from talos_stacks.cli import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.stackfile import read
+from talos_stacks.machinery import Bundle, KeyPair, client_certificate, generate_secrets
+from talos_stacks.pulumi_cli.tools import PULUMI, cache
 
 SIGNATURE = "4dabf18193072939515e22adb298388d"
 

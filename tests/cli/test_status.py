@@ -10,16 +10,16 @@ from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
+from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 
-from cli import state
-from cli.errors import CliError
-from cli.final import Prepared
-from provider.marker import ANNOTATION, Marker, Phase
-from talosapi.gen.machine_pb2 import ApplyConfigurationRequest
+from talos_stacks.cli import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.rendered_configs import Prepared
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands
-from tests.lab.machine.lab import Lab, bring_up, etcd, running, until
-from tests.provider.test_kubernetes import MACHINES, api
+from tests.lifecycle.kubernetes_upgrade.test_spec import MACHINES, api
+from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 FINAL = Prepared.final
@@ -45,10 +45,10 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     found.known(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
     known = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
-    monkeypatch.setattr("cli.backend.revealed", lambda _: ())
-    monkeypatch.setattr("cli.state.of", lambda *_: known)
-    monkeypatch.setattr("cli.state.read", lambda _: known)
-    monkeypatch.setattr("cli.final.Prepared.final", lambda _, node: applied[node.name])
+    monkeypatch.setattr("talos_stacks.cli.backend.revealed", lambda _: ())
+    monkeypatch.setattr("talos_stacks.cli.state.of", lambda *_: known)
+    monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: known)
+    monkeypatch.setattr("talos_stacks.cli.rendered_configs.Prepared.final", lambda _, node: applied[node.name])
     shutil.rmtree(found.folder / "patches")
     shutil.copytree(ROOT / "patches", found.folder / "patches", ignore=shutil.ignore_patterns("node", "zone"))
     return found
@@ -60,7 +60,7 @@ def configuration(lab: Lab, name: str) -> str:
 
 async def test_it_watches_until_it_is_ended(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     shown = Mock(side_effect=[None, None, CliError("enough")])
-    monkeypatch.setattr("cli.status.showing.say_json", shown)
+    monkeypatch.setattr("talos_stacks.cli.status.display.say_json", shown)
     since = len(commands.lab.journal.entries)
     await commands.run("status", "--watch", "--interval", "0", "--output", "json")
     calls = [(each["machine"], each.get("method")) for each in commands.lab.journal.entries[since:]]

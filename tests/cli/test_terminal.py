@@ -2,7 +2,7 @@ import io
 
 import pytest
 
-from cli.terminal import paint
+from talos_stacks.cli.terminal import paint
 
 
 class Terminal(io.StringIO):

@@ -14,11 +14,11 @@ from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_pulumi_func
 
-from components.record import SECRET
 from components.stack import assemble
-from machinery import client_certificate, generate_secrets
-from machinery.secrets import to_properties
-from provider import authorities
+from components.state.deployed import SECRET
+from talos_stacks.lifecycle.rotation import generate as authorities
+from talos_stacks.machinery import client_certificate, generate_secrets
+from talos_stacks.machinery.secrets import to_properties
 from tests.topology.test_foundation import TOLD
 
 KUBECONFIG = """apiVersion: v1
@@ -87,8 +87,8 @@ def _assembled(
 
     try:
         with (
-            patch("scalewayapi.client.API", "nowhere:"),  # no test asks the real one
-            patch("components.rollout.Rollout._look", AsyncMock(return_value=None)),  # no control plane answers
+            patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # no test asks the real one
+            patch("components.rollout.hooks.Rollout._look", AsyncMock(return_value=None)),  # no control plane answers
         ):
             asyncio.run(run())
     finally:

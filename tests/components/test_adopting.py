@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from components.nodes.adopting import Adoption, differences, refused
+from components.nodes.imports import Adoption, differences, refused
 from tests.components.mocked import Request, requests
-from tests.stack.small import small
+from tests.e2e.support.small import small
 
 _OF_SCALEWAY = (f"scaleway{whose}{key}Key" for whose in ("", "Cluster") for key in ("Access", "Secret"))
 SECRETS = dict.fromkeys(("proxmoxApiToken", "openstackSecret", *_OF_SCALEWAY), "none")

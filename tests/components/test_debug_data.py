@@ -2,7 +2,7 @@ import pulumi
 import pytest
 from pulumi.runtime import resource
 
-from components.sdk import VARIABLE, leave_out_debug_data
+from components.sdk_patches import VARIABLE, leave_out_debug_data
 from tests.components.mocked import requests
 from tests.components.test_options import cluster
 

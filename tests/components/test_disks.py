@@ -8,10 +8,10 @@ from google.protobuf.json_format import MessageToDict
 
 from components.nodes import PLATFORMS
 from components.nodes.disks import too_small
+from talos_stacks.topology import load
 from tests.components.mocked import requests
 from tests.components.test_adopting import SECRETS
-from tests.stack.small import small
-from topology import load
+from tests.e2e.support.small import small
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
     "bare-metal": {},

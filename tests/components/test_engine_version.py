@@ -8,10 +8,10 @@ import pulumi
 import pytest
 from pulumi.runtime.proto import engine_pb2
 
-from components.sdk import REQUIRED, require_engine
-from engine import ROOT
-from engine.tools import PULUMI, dotted
-from machinery.yaml import load
+from components.sdk_patches import REQUIRED, require_engine
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.pulumi_cli.tools import PULUMI, dotted
+from tests.checkout import ROOT
 
 
 class Engine:
@@ -70,7 +70,7 @@ def test_one_that_is_too_old_is_refused_with_the_cure(
 def test_every_place_has_the_same_minimum_version() -> None:
     minimum = dotted(PULUMI.oldest)
     assert f">={minimum}" == REQUIRED
-    for project in ("Pulumi.yaml", "cli/new/project/Pulumi.yaml"):
+    for project in ("Pulumi.yaml", "talos_stacks/cli/new/project/Pulumi.yaml"):
         assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED
     assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs/operations.md").read_text()) == [minimum]
 

@@ -14,15 +14,15 @@ import pytest
 import yaml
 from google.protobuf.json_format import MessageToDict
 
-from components.edits import Edits
+from components.changes.analysis import Edits
 from components.nodes import PLATFORMS
-from components.record import Record
-from machineconfig import Plan, PlanError, make_plan
-from machineconfig.secrets_source import SecretsSource
+from components.state.deployed import Record
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.topology.platforms import PLATFORMS as KINDS
+from talos_stacks.topology.schema import stack_schema
+from tests.components.changes.test_analysis import PARENT, ROOT, state
 from tests.components.mocked import requests
-from tests.components.test_edits import PARENT, ROOT, state
-from topology.platforms import PLATFORMS as KINDS
-from topology.schema import stack_schema
 
 _GIVEN = yaml.safe_load(Path(__file__).with_name("every_key.yaml").read_text())
 _SCHEMA = stack_schema()

@@ -7,11 +7,11 @@ import pulumi
 import pytest
 
 from components import machine_secrets
-from machinery import generate_secrets, read_secrets_yaml
-from machinery.secrets import write_secrets_yaml
+from talos_stacks.machinery import generate_secrets, read_secrets_yaml
+from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.components.mocked import requests
 from tests.components.test_options import cluster
-from tests.kubeadm.authorities import TOKEN, pki, write
+from tests.migration.kubeadm.authorities import TOKEN, pki, write
 
 
 def imported(source: str, **secrets: str) -> str:

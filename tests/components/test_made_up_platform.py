@@ -6,15 +6,15 @@ from typing import Any
 import pulumi
 import pytest
 
-from components.edits import Words
+from components.changes.analysis import Words
 from components.nodes import PLATFORMS as COMPONENTS
-from components.nodes.shape import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode
+from components.nodes.base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode
+from talos_stacks.topology import Node as NodeModel
+from talos_stacks.topology import Topology
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms.base import PlatformKind
 from tests.components.mocked import registered
 from tests.topology.test_platforms import CloudNode, CloudSettings
-from topology import Node as NodeModel
-from topology import Topology
-from topology.platforms import PLATFORMS
-from topology.platforms.base import PlatformKind
 
 
 class CloudPlatform(pulumi.ComponentResource):

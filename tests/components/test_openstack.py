@@ -9,11 +9,11 @@ import pytest
 
 from components.nodes.openstack import environment
 from components.plan import contradictions
-from machinery import generate_secrets
-from machinery.secrets import write_secrets_yaml
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
-from topology import load
 
 SECRETS = {"openstackSecret": "not-to-be-shown"}
 Found = Mapping[tuple[str, str], Mapping[str, Any]]

@@ -9,9 +9,9 @@ import yaml
 from google.protobuf.json_format import MessageToDict
 
 from components.nodes.proxmox.node import OF_WHO_MADE_IT, TIMEOUTS
+from talos_stacks.topology import Topology, load
+from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
 from tests.components.mocked import Request, requests
-from topology import Topology, load
-from topology.platforms.scaleway import PLATFORM as SCALEWAY
 
 ROOT = Path(__file__).parents[2]
 STACKS = ("lab", "homelab", "openstack", "prod", "staging")

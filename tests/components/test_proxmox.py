@@ -4,11 +4,11 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
+from components.nodes.base import PlatformArgs
 from components.nodes.proxmox.platform import elsewhere
-from components.nodes.shape import PlatformArgs
+from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
-from topology import load
 
 SECRETS = {"proxmoxApiToken": "root@pam!talos=4d46348e-69fd-4d16-9dc3-9d67ce5e1f09"}
 

@@ -9,12 +9,12 @@ from google.protobuf.json_format import MessageToDict
 
 from components.nodes import PLATFORMS
 from components.nodes.reboots import Reboots, rebooting
-from lab.standin.difference import changed
-from lab.standin.proxmoxve.vm_changes import needs_reboot
+from talos_stacks.simulator.fake_providers.difference import changed
+from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import needs_reboot
+from talos_stacks.topology import load
 from tests.components.mocked import requests
 from tests.components.test_adopting import SECRETS
-from tests.stack.small import small
-from topology import load
+from tests.e2e.support.small import small
 
 DISK = {"slot": 1, "size": 100}
 

@@ -8,12 +8,13 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 
-from components.nodes.scaleway import door, environment, platform, route
+from components.nodes.scaleway import environment, platform, route
+from components.nodes.scaleway import port_forwards as door
 from components.nodes.scaleway.images import available, in_use
 from components.plan import contradictions
+from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
-from topology import load
 
 SECRETS = {
     "scalewayAccessKey": "SCWXXXXXXXXXXXXXXXXX",

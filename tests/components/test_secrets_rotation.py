@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 import yaml
 
-from components.record import Record
 from components.secrets_rotation import is_rotation_due
+from components.state.deployed import Record
+from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
-from topology import load
 
 ROOT = Path(__file__).parents[2]
 ROTATED, ROTATION = ("RotatedSecrets", "rotated-secrets"), ("Rotation", "rotation")

@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 
-from components.nodes import sick_first
-from components.nodes.sick_first import SickFirst
-from tests.components.test_rollout import settle, stack
+from components.rollout import unhealthy_first as sick_first
+from components.rollout.unhealthy_first import SickFirst
+from tests.components.rollout.test_hooks import settle, stack
 
 
 def registered(changed: asyncio.Event) -> list[asyncio.Future[Any]]:

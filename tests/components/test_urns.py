@@ -4,7 +4,7 @@ import pulumi
 import pytest
 from pulumi.runtime import resource
 
-from components.sdk import make_urns_at_once
+from components.sdk_patches import make_urns_at_once
 
 PARENT = "urn:pulumi:lab::talos-stacks::talos-stacks:index:Cluster::lab"
 

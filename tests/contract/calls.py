@@ -6,8 +6,8 @@ from typing import Any
 
 import yaml
 
-from talosapi import ApplyMode, Client, clocks
-from talosapi.components import API_SERVER, KUBELET, STATIC_PODS, Component
+from talos_stacks.clients.talos import ApplyMode, Client, clocks
+from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, STATIC_PODS, Component
 
 ADMIN, OPERATOR, READER, ETCD_BACKUP = "os:admin", "os:operator", "os:reader", "os:etcd:backup"
 ANONYMOUS = "none"

@@ -1,5 +1,5 @@
 """Fixtures of the contract tests."""
 
-from tests.lab.machine.conftest import lab
+from tests.simulator.machine.conftest import lab
 
 __all__ = ["lab"]

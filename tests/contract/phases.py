@@ -4,7 +4,7 @@ import itertools
 import re
 from dataclasses import dataclass
 
-from talosapi import Client, Code, Credentials, TalosError
+from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from tests.contract.recordings import load
 
 DOWN, MAINTENANCE = "down", "maintenance"

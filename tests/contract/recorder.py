@@ -15,9 +15,9 @@ from google.protobuf.message import Message
 from grpclib import events
 from grpclib.client import Channel
 
-from talosapi import Client, Credentials, TalosError
-from talosapi.client import PORT
-from talosapi.gen import machine_pb2, resources_pb2
+from talos_stacks.clients.talos import Client, Credentials, TalosError
+from talos_stacks.clients.talos.client import PORT
+from talos_stacks.clients.talos.gen import machine_pb2, resources_pb2
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs, Plan
 from tests.contract.recordings import Document
 

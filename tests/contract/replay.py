@@ -11,14 +11,14 @@ from google.protobuf.json_format import MessageToDict, ParseDict
 from grpclib import GRPCError, Status
 from grpclib.server import Server
 
-from lab.machine.dispatch import METHODS
-from talosapi import Client, Credentials
-from talosapi.connection import NoDetails
-from talosapi.gen import resources_pb2
+from talos_stacks.clients.talos import Client, Credentials
+from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.gen import resources_pb2
+from talos_stacks.simulator.machine.api.dispatch import METHODS
+from tests.clients.talos.machines import server_context
+from tests.clients.talos.pki import Authority
 from tests.contract.calls import ANONYMOUS
 from tests.contract.recordings import CLOSED, HANG, UNTRUSTED, Document, find, load, outcome
-from tests.talosapi.machines import server_context
-from tests.talosapi.pki import Authority
 
 CONFIGURATION = "version: v1alpha1\nmachine:\n  type: worker\n"
 MANIFEST = {"kind": "Service", "spec": {"port": 53}}

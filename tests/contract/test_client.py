@@ -9,8 +9,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from talosapi import ApplyMode, Code, TalosError, results
-from talosapi.components import KUBELET, STATIC_PODS
+from talos_stacks.clients.talos import ApplyMode, Code, TalosError
+from talos_stacks.clients.talos import models as results
+from talos_stacks.clients.talos.kubernetes_images import KUBELET, STATIC_PODS
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
 from tests.contract.recordings import CLOSED, HANG, STATES, UNTRUSTED, find, load, outcome
 from tests.contract.replay import CONFIGURATION, MANIFEST, content, replaying

@@ -11,7 +11,7 @@ from tests.contract.facts import facts
 from tests.contract.phases import recorded_phases
 from tests.contract.recordings import STATES, find, load
 from tests.contract.walk import Walk
-from tests.lab.machine.lab import etcd, running
+from tests.simulator.machine.lab import etcd, running
 
 
 class Mismatch(NamedTuple):

@@ -5,16 +5,16 @@ import re
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from lab.machine import Machine
-from lab.registry import Registry
-from machinery import client_certificate
-from talosapi import Client, Credentials, TalosError
-from talosapi.results import Stage
+from talos_stacks.clients.talos import Client, Credentials, TalosError
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.machinery import client_certificate
+from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.registry import Registry
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.phases import DOWN, MAINTENANCE, Phase, observe_phase, recorded_phases
 from tests.contract.recorder import record
 from tests.contract.recordings import HANG, STATES, Document, find, load, outcome
-from tests.lab.machine.lab import Lab, at_rest, until
+from tests.simulator.machine.lab import Lab, at_rest, until
 
 _TIMEOUT = 60.0  # seconds
 (_SCHEMATIC,) = Registry().schematics

@@ -6,13 +6,13 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from lab.machine.configuration import RefusedError, check
-from machineconfig import Patch, PlanError, make_plan
-from machineconfig.generation import arguments
-from machineconfig.placeholder import filled
-from machinery import Bundle, generate_configuration, generate_secrets
-from machinery import ConfigError as MachineryError
-from machinery.problems import Problem
+from talos_stacks.machineconfig import Patch, PlanError, make_plan
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
+from talos_stacks.machinery import ConfigError as MachineryError
+from talos_stacks.machinery.problems import Problem
+from talos_stacks.simulator.machine.configuration import RefusedError, check
 
 CANARY = "hunter2-canary"
 

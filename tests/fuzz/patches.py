@@ -5,7 +5,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Release, Scalar, Struct, Type
 
 SECRET = "{{ secret('pw') | flow }}"
 _PART = "x-{{ secret('pw') }}.y"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from machineconfig.checks import configuration
+from talos_stacks.machineconfig.checks import configuration
 from tests.fuzz.attempt import LateRefusalError, attempt
 from tests.machineconfig.stacks import PATCHES, raw, write
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from cli.main import main
+from talos_stacks.cli.main import main
 from tests.fuzz.profile import examples
 from tests.machineconfig.stacks import PATCHES
 

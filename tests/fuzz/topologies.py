@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 from hypothesis import strategies as st
 
-from nodelist import in_full
+from talos_stacks.topology.node_ranges import in_full
 from tests.topology.stacks import FOLDERS, cluster, clusters, stack_files
 
 Place = tuple[str | int, ...]

@@ -4,13 +4,13 @@ from pathlib import Path
 
 from ruamel.yaml import YAML
 
-from machineconfig import Patch
-from machineconfig.generation import arguments
-from machineconfig.placeholder import all_shown, placeholder_bundle, shown
-from machinery import generate_configuration
+from talos_stacks.machineconfig import Patch
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import all_shown, placeholder_bundle, shown
+from talos_stacks.machinery import generate_configuration
+from talos_stacks.topology import Topology, load
 from tests.machineconfig.stacks import PATCHES, render_cluster
 from tests.topology.stacks import HERE, clusters
-from topology import Topology, load
 
 ROOT = PATCHES.parent
 FOLDER = ROOT / "tests" / "golden" / "render"

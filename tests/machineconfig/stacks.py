@@ -7,14 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from findings import Finding, FindingsError, said_once
-from machineconfig import Patch, PlanError, make_plan
-from machineconfig.checks import patch_findings
-from machineconfig.checks.waivers import waived
-from machineconfig.plan import render_stack
-from machineconfig.render import render_node as rendered_node
-from machineconfig.sources import Sources
-from topology import Node, Topology, load
+from talos_stacks.findings import Finding, FindingsError, said_once
+from talos_stacks.machineconfig import Patch, PlanError, make_plan
+from talos_stacks.machineconfig.checks import patch_findings
+from talos_stacks.machineconfig.checks.waivers import waived
+from talos_stacks.machineconfig.plan import render_stack
+from talos_stacks.machineconfig.render import render_node as rendered_node
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.topology import Node, Topology, load
 
 PATCHES = Path(__file__).parents[2] / "patches"
 

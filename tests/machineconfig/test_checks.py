@@ -4,9 +4,10 @@ from typing import Any
 
 import pytest
 
-from machineconfig import Patch
-from machineconfig.model import withheld
-from machineconfig.placeholder import filled
+from talos_stacks.machineconfig import Patch
+from talos_stacks.machineconfig.model import withheld
+from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.topology import load
 from tests.machineconfig.stacks import (
     BARE_METAL,
     OLD,
@@ -20,7 +21,6 @@ from tests.machineconfig.stacks import (
     write,
 )
 from tests.topology.stacks import valid
-from topology import load
 
 
 def with_patches(root: Path, files: dict[str, str]) -> Path:

@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from machineconfig.client_certificate import successor
-from machinery import generate_secrets
-from machinery.identity import end_of
-from machinery.pki import client_certificate
+from talos_stacks.machineconfig.client_certificate import successor
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery.identity import end_of
+from talos_stacks.machinery.pki import client_certificate
 
 MADE = datetime(2030, 1, 1, 12, tzinfo=UTC)
 CA = generate_secrets(now=MADE).os

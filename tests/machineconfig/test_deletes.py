@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from machineconfig import make_plan
-from machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.checks.configuration import Final, made
 from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, PATCHES, raw, refused_and_warned
 
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\n"

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from machineconfig import make_plan
-from machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.checks.configuration import Final, made
 from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, PATCHES, raw, refused_and_warned
 from tests.topology.stacks import valid
 

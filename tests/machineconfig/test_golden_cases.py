@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from machineconfig import Patch
-from machineconfig.checks import final_findings, patch_findings
+from talos_stacks.machineconfig import Patch
+from talos_stacks.machineconfig.checks import final_findings, patch_findings
+from talos_stacks.topology import Topology, load
 from tests.machinery.golden import CASES
-from topology import Topology, load
 
 ADDRESSES = {
     "interfaces-bond": "10.1.0.11",

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from lab.machine.configuration import check, needs_reboot
-from machineconfig.differences import documents
-from machineconfig.impact import Effect, Impact, effects, effects_of
-from machinery import GenerateArgs, generate_configuration, generate_secrets
+from talos_stacks.machineconfig.diff import documents
+from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of
+from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
+from talos_stacks.simulator.machine.configuration import check, needs_reboot
 
 SECRETS = generate_secrets("v1.12")
 NEVER = "nothing changes"

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from machineconfig.checks.living import changed_bootstrap_fields
-from machineconfig.generation import arguments
-from machineconfig.model import Patch
-from machineconfig.placeholder import placeholder_bundle
-from machinery import generate_configuration
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
+from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.placeholder import placeholder_bundle
+from talos_stacks.machinery import generate_configuration
 from tests.machineconfig.stacks import rendered, stack
 
 VOLUME = (

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 import yaml
 
-from machineconfig import Plan, PlanError, make_plan
-from machineconfig.charts import with_head
-from machineconfig.checks.configuration import Final, made
-from machineconfig.placeholder import filled
-from talosapi.manifests import declared, objects_of
+from talos_stacks.clients.talos.manifests import declared, objects_of
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.charts import with_head
+from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.topology import load
 from tests.machineconfig.stacks import PATCHES, raw, write
-from topology import load
 
 CHART = {"repository": "https://charts.example.net", "version": "1.2.3", "digest": f"sha256:{'0' * 64}"}
 SCALEWAY = {"scaleway": {"region": "fr-par", "zone": "fr-par-1", "project": "one"}, "scalewayNetwork": "two"}
@@ -149,7 +149,7 @@ def test_the_examples_of_the_manual_are_right_and_renovate_follows_them() -> Non
 
 
 def test_more_than_a_new_machine_takes_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("machineconfig.checks.final._MESSAGE", 40_000)  # 4 MiB take long to read
+    monkeypatch.setattr("talos_stacks.machineconfig.checks.final._MESSAGE", 40_000)  # 4 MiB take long to read
     large = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: a}}\ndata:\n  a: {'b' * 40_000}\n"
     (line, *_) = refused(tmp_path, {"manifests/own/one.yaml": large}, {"folders": ["own"]})
     assert "and a machine without a configuration takes 40000; the largest: cluster.inlineManifests" in line

@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from machineconfig import PlanError, make_plan
-from machineconfig.checks import CHECKS
-from machineconfig.redaction import IN_BUNDLE as SECRETS
+from talos_stacks.machineconfig import PlanError, make_plan
+from talos_stacks.machineconfig.checks import CHECKS
+from talos_stacks.machineconfig.redaction import IN_BUNDLE as SECRETS
+from talos_stacks.topology.platforms import PLATFORMS
 from tests.machineconfig.stacks import (
     BARE_METAL,
     BONDED,
@@ -25,7 +26,6 @@ from tests.machineconfig.stacks import (
     write,
 )
 from tests.topology.stacks import clusters
-from topology.platforms import PLATFORMS
 
 ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),

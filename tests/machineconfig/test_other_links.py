@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import yaml
 
-from machineconfig.generation import arguments
-from machineconfig.placeholder import placeholder_bundle
-from machinery import generate_configuration
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import placeholder_bundle
+from talos_stacks.machinery import generate_configuration
 from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, raw, refused_and_warned, rendered, stack
 from tests.oracle.library import ask
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
+from talos_stacks.topology import Topology
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, rendered, stack
-from topology import Topology
 
 CONTROL_PLANE = {"name": "cp1", "role": "controlplane", "address": "192.168.1.121", "cores": 4, "memory": 8192}
 LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"

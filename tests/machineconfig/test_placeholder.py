@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from findings import Finding, Place
-from machineconfig import Patch
-from machineconfig.generation import arguments
-from machineconfig.placeholder import (
+from talos_stacks.findings import Finding, Place
+from talos_stacks.machineconfig import Patch
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import (
     filled,
     is_mark,
     placeholder,
@@ -19,8 +19,8 @@ from machineconfig.placeholder import (
     shown,
     shown_finding,
 )
-from machinery import generate_configuration
-from machinery.yaml import load
+from talos_stacks.machinery import generate_configuration
+from talos_stacks.machinery.yaml.load import load
 from tests.machineconfig.stacks import check_patches, refused, rendered, stack, write
 
 P = placeholder("a")

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from machineconfig.generation import arguments
-from machineconfig.placeholder import filled, placeholder_bundle
-from machinery import generate_configuration
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import filled, placeholder_bundle
+from talos_stacks.machinery import generate_configuration
 from tests.machineconfig.stacks import (
     BARE_METAL,
     IN_DOCUMENTS,

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from machineconfig.placeholder import like, placeholder, placeholder_bundle
-from machineconfig.redaction import Redacted, is_public, looks_secret, of_files, of_machine, secret_places
+from talos_stacks.machineconfig.placeholder import like, placeholder, placeholder_bundle
+from talos_stacks.machineconfig.redaction import Redacted, is_public, looks_secret, of_files, of_machine, secret_places
 
 P = placeholder("pw")
 

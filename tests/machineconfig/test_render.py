@@ -3,13 +3,13 @@ from pathlib import Path
 
 import pytest
 
-from machineconfig import NodeFacts
-from machineconfig.bounds import LARGEST, STEPS
-from machineconfig.checks.configuration import bundle
-from machineconfig.generation import arguments
-from machineconfig.placeholder import shown
+from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.checks.configuration import bundle
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import shown
+from talos_stacks.machineconfig.templates.limits import LARGEST, STEPS
+from talos_stacks.topology import ROLES, Role
 from tests.machineconfig.stacks import RenderingError, raw, refused, render_cluster, rendered, stack, write
-from topology import ROLES, Role
 
 
 def texts(root: Path, **changes: object) -> list[str]:

@@ -2,8 +2,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from machineconfig.schematic import Schematic, UnknownFormatError, disk_image, installer
-from topology.settings import Overlay
+from talos_stacks.machineconfig.schematic import Schematic, UnknownFormatError, disk_image, installer
+from talos_stacks.topology.settings import Overlay
 
 GUEST_AGENT = "ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515"
 

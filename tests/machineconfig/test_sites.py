@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from machineconfig import Plan, PlanError, make_plan
-from machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.topology import Topology
 from tests.machineconfig import golden
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, stack, write
 from tests.machineconfig.test_patches import said
-from topology import Topology
 
 NODES = BARE_METAL["nodes"]
 PORTS = ["0000:18:00.0", "0000:18:00.1"]

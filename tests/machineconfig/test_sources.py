@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.topology import Topology
 from tests.machineconfig.stacks import PATCHES, render_cluster, render_node, stack
-from topology import Topology
 
 
 def with_workers(count: int) -> Topology:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from machineconfig import PlanError, make_plan
+from talos_stacks.machineconfig import PlanError, make_plan
 from tests.machineconfig.stacks import PATCHES
 from tests.topology.stacks import valid
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from machineconfig.checks import talosctl
+from talos_stacks.machineconfig.checks import talosctl
 from tests.machineconfig.stacks import raw
 from tests.machineconfig.test_mutations import faults
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from machineconfig.checks.selectors import holds, names_one
+from talos_stacks.machineconfig.checks.selectors import holds, names_one
 from tests.machineconfig.stacks import BARE_METAL, refused_and_warned
 
 WHOLE = (

@@ -8,11 +8,18 @@ from typing import Any
 
 import pytest
 
-from machineconfig.generation import arguments
-from machinery import Bundle, Configuration, generate_configuration, generate_secrets, parse_configuration, validate
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machinery import (
+    Bundle,
+    Configuration,
+    generate_configuration,
+    generate_secrets,
+    parse_configuration,
+    validate,
+)
+from talos_stacks.topology import Topology, load
 from tests.machineconfig import golden
 from tests.machineconfig.stacks import BARE_METAL, DUAL, IN_DOCUMENTS, OLD, PATCHES, raw, rendered, stack, write
-from topology import Topology, load
 
 LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
 CHANGES: dict[str, dict[str, Any]] = {

@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
-from machineconfig import Patch
-from machineconfig.generation import arguments
-from machineconfig.placeholder import placeholder_bundle
-from machinery import generate_configuration, parse_configuration
+from talos_stacks.machineconfig import Patch
+from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.placeholder import placeholder_bundle
+from talos_stacks.machinery import generate_configuration, parse_configuration
 from tests.machineconfig.stacks import rendered, stack
 
 TOPOLOGY = stack()

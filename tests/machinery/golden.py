@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
-from machinery import GenerateArgs
-from machinery.secrets import Bundle, KeyPair
+from talos_stacks.machinery import GenerateArgs
+from talos_stacks.machinery.secrets import Bundle, KeyPair
 
 CASES: list[dict[str, Any]] = json.loads(
     (Path(__file__).parents[1] / "golden" / "machine-configuration.json").read_text(encoding="utf-8")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from machinery import ConfigError, parse_configuration
+from talos_stacks.machinery import ConfigError, parse_configuration
 from tests.machinery.texts import configured, generated, values
 
 SERVICE = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: nut\n"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from machinery import ConfigError, parse_configuration, validate
-from machinery.problems import Problem
-from machinery.structure import DOCUMENTS
+from talos_stacks.machinery import ConfigError, parse_configuration, validate
+from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.structure import DOCUMENTS
 from tests.machinery.texts import has_place, whole
 
 TAKEN = [

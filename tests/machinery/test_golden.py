@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from machinery import ConfigError, generate_configuration, parse_configuration, validate
+from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration, validate
 from tests.machinery.golden import CASES, NAMES, arguments, documents
 from tests.shared import shared
 

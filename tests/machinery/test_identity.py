@@ -7,8 +7,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from machinery import KeyPair, generate_secrets
-from machinery.identity import BACKDATED, ROLES, identity
+from talos_stacks.machinery import KeyPair, generate_secrets
+from talos_stacks.machinery.identity import BACKDATED, ROLES, identity
 
 NOW = datetime(2030, 1, 1, 12, tzinfo=UTC)
 CA = generate_secrets(now=NOW - timedelta(days=1)).os

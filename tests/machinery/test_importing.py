@@ -18,10 +18,10 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from machinery import Bundle, KeyPair, generate_secrets
-from machinery.importing import PLACES, RefusedSecrets, import_secrets_yaml
-from machinery.pem import header, read_key, write_key
-from machinery.secrets import write_secrets_yaml
+from talos_stacks.machinery import Bundle, KeyPair, generate_secrets
+from talos_stacks.machinery.importing import PLACES, RefusedSecrets, import_secrets_yaml
+from talos_stacks.machinery.pem import header, read_key, write_key
+from talos_stacks.machinery.secrets import write_secrets_yaml
 
 NOW = datetime.now(UTC)
 YEAR = timedelta(days=365)

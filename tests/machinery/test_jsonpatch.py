@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from machinery import ConfigError, parse_configuration
+from talos_stacks.machinery import ConfigError, parse_configuration
 from tests.machinery.texts import generated
 
 TAKEN = [

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from machinery import ConfigError, generate_configuration, parse_configuration
+from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration
 from tests.machinery.texts import arguments
 
 PATCH = (

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from machinery import ConfigError, check_cluster_endpoint
+from talos_stacks.machinery import ConfigError, check_cluster_endpoint
 from tests.machinery.texts import configured, generated, values
 
 VOLUME = """

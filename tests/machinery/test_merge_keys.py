@@ -2,7 +2,7 @@
 
 import pytest
 
-from machinery import ConfigError
+from talos_stacks.machinery import ConfigError
 from tests.machinery.texts import configured
 
 ANCHOR = 'machine:\n  sysctls: &s {a: "1", b: "2"}\n'

@@ -10,7 +10,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from machinery import (
+from talos_stacks.machinery import (
     Bundle,
     ConfigError,
     KeyPair,
@@ -20,9 +20,9 @@ from machinery import (
     read_secrets_yaml,
     talosconfig,
 )
-from machinery.emit import dump
-from machinery.pem import header, read_key
-from machinery.yaml import load
+from talos_stacks.machinery.pem import header, read_key
+from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.machinery.yaml.load import load
 
 
 @pytest.fixture(scope="module")

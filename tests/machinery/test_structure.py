@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from machinery.structure import DOCUMENTS, STRUCTS, V1ALPHA1, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, STRUCTS, V1ALPHA1, ListOf, MapOf, Release, Scalar, Struct, Type
 from tests.shared import shared
 
 MINORS = (10, 11, 12, 13)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from machinery.urls import go_url
+from talos_stacks.machinery.urls import go_url
 
 WRITTEN = {
     "https://x/a b": "https://x/a%20b",

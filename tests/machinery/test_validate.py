@@ -2,8 +2,8 @@
 
 import pytest
 
-from findings import Path
-from machinery import ConfigError, parse_configuration, validate
+from talos_stacks.findings import Path
+from talos_stacks.machinery import ConfigError, parse_configuration, validate
 from tests.machinery.texts import configured, generated, has_place
 
 KEY = "OJ34O6J1z4ZZB+t16c+vYrzIrKddxyU3Z2eLhwYzqE8="

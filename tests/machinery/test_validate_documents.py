@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from machinery import ConfigError, parse_configuration, validate
+from talos_stacks.machinery import ConfigError, parse_configuration, validate
 from tests.machinery.texts import has_place
 
 RELEASE = "v1.14.1"

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from textwrap import dedent
 from typing import Any
 
-from machinery import Configuration, GenerateArgs, generate_configuration, parse_configuration
-from machinery.problems import Problem
-from machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Struct, Type
+from talos_stacks.machinery import Configuration, GenerateArgs, generate_configuration, parse_configuration
+from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Struct, Type
 from tests.machinery.golden import BUNDLE
 
 

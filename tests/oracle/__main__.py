@@ -3,7 +3,7 @@
 import os
 import sys
 
-from engine.tools import ToolError
+from talos_stacks.pulumi_cli.tools import ToolError
 from tests.oracle.library import RELEASES, program
 
 for release in RELEASES:

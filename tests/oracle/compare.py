@@ -5,9 +5,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from machinery import ConfigError, GenerateArgs, generate_configuration, parse_configuration, validate
-from machinery.base import INSTALLER
-from machinery.secrets import write_secrets_yaml
+from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration, parse_configuration, validate
+from talos_stacks.machinery.base import INSTALLER
+from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.oracle.library import Answer, Question, ask
 
 MODES = ("metal", "cloud")

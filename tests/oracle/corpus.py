@@ -8,9 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from textwrap import dedent
 
-from machineconfig.generation import arguments as arguments_of
-from machinery import ConfigError, GenerateArgs, generate_configuration
-from machinery.pki import generate_secrets
+from talos_stacks.machineconfig.generation import arguments as arguments_of
+from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
+from talos_stacks.machinery.pki import generate_secrets
 from tests.machineconfig import golden as stacks
 from tests.machineconfig.stacks import DUAL, IN_DOCUMENTS
 from tests.machineconfig.stacks import stack as stack_of

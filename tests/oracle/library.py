@@ -13,9 +13,9 @@ from typing import Any, TypeAlias
 
 import pytest
 
-from engine.tools import ToolError
-from engine.tools import cache as built_programs
-from engine.tools.build import Plan, build
+from talos_stacks.pulumi_cli.tools import ToolError
+from talos_stacks.pulumi_cli.tools import cache as built_programs
+from talos_stacks.pulumi_cli.tools.build import Plan, build
 
 FOLDER = Path(__file__).parent
 RELEASES = tuple(sorted(path.name for path in (FOLDER / "releases").iterdir()))

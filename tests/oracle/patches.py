@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
-from machinery.contract import release_of
-from machinery.structure import DOCUMENTS, V1ALPHA1, Anything, Field, ListOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.contract import release_of
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, Field, ListOf, Release, Scalar, Struct, Type
 from tests.oracle.library import MACHINES
 
 OF_PATCHES, NEWEST = map(release_of, MACHINES[-2:])

@@ -14,7 +14,7 @@ from typing import Any
 
 from tests.oracle.library import ask, program
 
-FOLDER = Path(__file__).parents[2] / "machinery" / "structure" / "releases"
+FOLDER = Path(__file__).parents[2] / "talos_stacks" / "machinery" / "structure" / "releases"
 # The release that the table of a minor release is made from.
 TABLES = {"1.12": "1.12.4", "1.13": "1.13.9", "1.14": "1.14.1"}
 MODULE = "github.com/siderolabs/talos/pkg/machinery"
@@ -24,7 +24,7 @@ LATER = {
     ("1.12", "document OOMConfig", "strictCgroupClassOrdering"): "bool? since 1.12.9",
     ("1.13", "document OOMConfig", "strictCgroupClassOrdering"): "bool? since 1.13.4",
 }
-# How machinery/scalars.py calls Go's types.
+# How talos_stacks/machinery/scalars.py calls Go's types.
 SCALARS = {
     **{name: name for name in ("string", "bool", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64")},
     "time.Duration": "duration",

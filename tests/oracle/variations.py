@@ -7,8 +7,8 @@ from typing import Any
 
 import yaml
 
-from findings import Path
-from machinery.structure import V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type
+from talos_stacks.findings import Path
+from talos_stacks.machinery.structure import V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type
 from tests.oracle.patches import NEWEST, fields_of, words_of
 
 _ODD: dict[type, tuple[Any, ...]] = {

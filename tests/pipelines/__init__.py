@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from engine.tools import Tool
+from talos_stacks.pulumi_cli.tools import Tool
 
 ACTIONLINT = Tool(
     name="actionlint",

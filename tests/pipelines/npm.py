@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from engine.tools import ToolError, cache
+from talos_stacks.pulumi_cli.tools import ToolError, cache
 
 
 def gitlab_ci_local() -> Path:

@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
-from engine import ROOT
-from engine.tools import binary
+from talos_stacks.pulumi_cli.tools import binary
+from tests.checkout import ROOT
 from tests.pipelines import ACTIONLINT
 
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])

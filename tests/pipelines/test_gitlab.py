@@ -1,4 +1,4 @@
-"""Which jobs GitLab starts when, by gitlab-ci-local; tests/stack/test_pipelines.py runs them."""
+"""Which jobs GitLab starts when, by gitlab-ci-local; tests/e2e/test_pipelines.py runs them."""
 
 import json
 import os
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from engine import ROOT
+from tests.checkout import ROOT
 from tests.pipelines.gitlab import REQUEST, clone, command, commit
 from tests.pipelines.npm import gitlab_ci_local, or_skip
 

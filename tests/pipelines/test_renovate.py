@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from engine import ROOT
+from tests.checkout import ROOT
 from tests.pipelines.npm import or_skip, renovate_validator
 
 CONFIG: dict[str, Any] = json.loads((ROOT / "renovate.json").read_text())

@@ -5,7 +5,7 @@ import os
 import sys
 import time
 
-from cli.errors import CliError
+from talos_stacks.cli.errors import CliError
 from tests.real.cluster import Cluster
 from tests.real.expectations import FAILURES
 from tests.real.project import Project

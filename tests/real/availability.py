@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from itertools import combinations, product
 
-from talosapi import TalosError
-from talosapi.kubernetes import Identity
+from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos.kubernetes import Identity
+from tests.e2e.support.probing import Probes, probe
 from tests.real.cluster import Cluster
 from tests.real.expectations import expect
 from tests.real.settings import CONTROL_PLANES
-from tests.stack.probing import Probes, probe
 
 
 @asynccontextmanager

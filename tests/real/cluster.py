@@ -6,16 +6,17 @@ from typing import TypeVar
 
 import httpx
 
-import kubeapi
-from cli.running import talosconfig
-from kubeapi.client import unless_not_found
-from kubeapi.nodes import Node, nodes
-from talosapi import Client, TalosError, ways
-from talosapi.kubernetes import PORT, Identity
+from talos_stacks.cli.running_configs import talosconfig
+from talos_stacks.clients import kubernetes as kubeapi
+from talos_stacks.clients.kubernetes.client import unless_not_found
+from talos_stacks.clients.kubernetes.nodes import Node, nodes
+from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.clients.talos.kubernetes import PORT, Identity
+from talos_stacks.topology import load
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, NODES, Settings
-from topology import load
 
 T = TypeVar("T")
 ENDPOINT = "endpoint"

@@ -4,8 +4,8 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 
-import kubeapi
-from talosapi import TalosError, kubernetes
+from talos_stacks.clients import kubernetes as kubeapi
+from talos_stacks.clients.talos import TalosError, kubernetes
 
 
 class StepError(Exception):

@@ -15,11 +15,10 @@ from typing import Any
 
 import yaml
 
-from cli import plugins
-from cli.new.files import link_environment
-from engine import PROJECT
-from engine.scripts import script
-from lab.plugins import with_lab
+from talos_stacks.cli import plugins
+from talos_stacks.cli.new.files import link_environment
+from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.shims import script
 from tests.real.expectations import expect
 from tests.real.settings import Settings, addresses_of
 
@@ -94,7 +93,7 @@ class Project:
 
     def install_plugin(self) -> None:
         """Put the chosen plugin first on PATH. The run has its own Pulumi home, which has no plugins."""
-        fake = [*with_lab(), sys.executable, "-P", "-m", "lab.standin", "talos"]
+        fake = [sys.executable, "-P", "-m", "talos_stacks.simulator.fake_providers", "talos"]
         command = fake if self._settings.fake_plugin else [str(plugins.find())]
         script(self.folder / "bin" / "pulumi-resource-talos", command)
 

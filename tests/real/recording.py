@@ -2,16 +2,16 @@
 
 from pathlib import Path
 
-from cli.running import talosconfig
-from machineconfig import installer, make_plan
-from talosapi import Client
-from talosapi.errors import may_be_heard
+from talos_stacks.cli.running_configs import talosconfig
+from talos_stacks.clients.talos import Client
+from talos_stacks.clients.talos.errors import may_be_heard
+from talos_stacks.machineconfig import installer, make_plan
+from talos_stacks.versions import read_version
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.recorder import Document, record, write
 from tests.real.expectations import eventually, expect, expect_equal
 from tests.real.run import Run
 from tests.real.settings import CONTROL_PLANES, SURVIVOR, WORKER
-from versioning import read_version
 
 _ROLES = (ADMIN, OPERATOR, READER, ETCD_BACKUP)
 

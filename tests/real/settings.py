@@ -7,11 +7,11 @@ from typing import Any
 
 import yaml
 
-from engine import ROOT
-from findings import Finding, nearest
-from topology import TopologyError, load
-from versioning import read_version
-from versioning.upgrades import kubernetes_refusal, refusal
+from talos_stacks.compatibility import kubernetes_refusal, refusal
+from talos_stacks.findings import Finding, nearest
+from talos_stacks.topology import TopologyError, load
+from talos_stacks.versions import read_version
+from tests.checkout import ROOT
 
 CONTROL_PLANES = ("real-controlplane-01", "real-controlplane-02", "real-controlplane-03")
 WORKER = "real-worker-01"

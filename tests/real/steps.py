@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import yaml
 
-import kubeapi
-from cli.running import talosconfig
-from talosapi import Client, Code, TalosError
-from talosapi.errors import may_be_heard
+from talos_stacks.cli.running_configs import talosconfig
+from talos_stacks.clients import kubernetes as kubeapi
+from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.clients.talos.errors import may_be_heard
 from tests.real.availability import describe_outages, probing
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.recording import record_healthy, record_new_machine, record_quorum_lost

@@ -3,13 +3,13 @@
 import pytest
 import yaml
 
+from tests.e2e.support.probing import Probes
+from tests.e2e.support.rehearsal import CHECKOUT
 from tests.real.availability import expect_one_down_at_most
 from tests.real.expectations import StepError
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, OPTIONAL, REQUIRED, SettingsError, read_settings
 from tests.real.steps import STEPS
-from tests.stack.probing import Probes
-from tests.stack.rehearsal import CHECKOUT
 
 VALID = {
     "REAL_CONTROL_PLANES": "203.0.113.11,203.0.113.12,203.0.113.13",

@@ -4,15 +4,15 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.topology import Topology, TopologyError, load
+from talos_stacks.topology.error_recovery import Draft
+from talos_stacks.topology.introspection import shape_of
+from talos_stacks.topology.loader import _kind
+from talos_stacks.topology.parsing import parse
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.rules import RULES
+from talos_stacks.topology.rules.rule import Rule
 from tests.topology.stacks import announced, cluster, stack_files
-from topology import Topology, TopologyError, load
-from topology.draft import Draft
-from topology.loader import _kind
-from topology.parsing import parse
-from topology.platforms import PLATFORMS
-from topology.rules import RULES
-from topology.rules.rule import Rule
-from topology.shape import shape_of
 
 
 def by_name(file: Path) -> str:

@@ -7,10 +7,16 @@ from typing import Any
 import pytest
 import yaml
 
+from talos_stacks.topology import TopologyError, load
+from talos_stacks.topology.platforms.scaleway.foundation import (
+    Outputs,
+    check_outputs,
+    load_foundation,
+    misplaced,
+    read_outputs,
+)
+from talos_stacks.topology.platforms.scaleway.foundation.rules import RULES
 from tests.topology.stacks import ROOT, cluster, valid
-from topology import TopologyError, load
-from topology.platforms.scaleway.foundation import Outputs, check_outputs, load_foundation, misplaced, read_outputs
-from topology.platforms.scaleway.foundation.rules import RULES
 
 ID = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from findings import written
+from talos_stacks.findings import written
+from talos_stacks.topology import Topology, TopologyError, load
 from tests.topology.stacks import valid
-from topology import Topology, TopologyError, load
 
 SCALARS = (
     st.none()

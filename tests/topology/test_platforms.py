@@ -7,15 +7,15 @@ import pulumi
 import pytest
 
 from components.nodes import PLATFORMS as COMPONENTS
-from components.nodes.shape import NodeComponent
-from findings import Finding
+from components.nodes.base import NodeComponent
+from talos_stacks.findings import Finding
+from talos_stacks.topology import Node, Platform, Topology, TopologyError, load
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.rules.rule import Rule
+from talos_stacks.topology.schema import stack_schema
+from talos_stacks.topology.types import Text
 from tests.topology.stacks import ROOT, valid
-from topology import Node, Platform, Topology, TopologyError, load
-from topology.platforms import PLATFORMS
-from topology.platforms.base import PlatformKind
-from topology.rules.rule import Rule
-from topology.schema import stack_schema
-from topology.values import Text
 
 
 class CloudSettings(Platform):
@@ -79,9 +79,11 @@ def test_a_new_platform_has_its_own_rules_and_keys() -> None:
 
 def test_no_module_outside_the_table_names_a_platform() -> None:
     names = [name for platform in PLATFORMS.values() for name in (platform.settings.__name__, platform.node.__name__)]
-    for room in ("topology", "machineconfig", "components", "cli"):
+    for room in ("talos_stacks/topology", "talos_stacks/machineconfig", "components", "talos_stacks/cli"):
         for file in sorted((ROOT / room).rglob("*.py")):
-            own = "platforms" in file.parts or "nodes" in file.parts or file == ROOT / "topology" / "__init__.py"
+            own = (
+                "platforms" in file.parts or "nodes" in file.parts or file == ROOT / "talos_stacks/topology/exports.py"
+            )
             assert own or not any(name in file.read_text() for name in names), file
 
 
@@ -91,11 +93,11 @@ def test_every_platform_of_the_stack_file_can_be_built() -> None:
 
 def test_every_platform_has_the_same_files_and_the_same_names_in_them() -> None:
     for kind, module in COMPONENTS.items():
-        folder = ROOT / "topology" / "platforms" / kind.replace("-", "_")
+        folder = ROOT / "talos_stacks/topology/platforms" / kind.replace("-", "_")
         files = {file.name for file in folder.glob("*.py")}
         assert files == {"__init__.py", "node.py", "rules.py", "settings.py"}, folder
-        assert PLATFORMS[kind].settings.__module__ == f"topology.platforms.{folder.name}.settings"
-        assert PLATFORMS[kind].node.__module__ == f"topology.platforms.{folder.name}.node"
+        assert PLATFORMS[kind].settings.__module__ == f"talos_stacks.topology.platforms.{folder.name}.settings"
+        assert PLATFORMS[kind].node.__module__ == f"talos_stacks.topology.platforms.{folder.name}.node"
         made = module()
         assert issubclass(made.Platform, pulumi.ComponentResource), kind  # type: ignore[arg-type]
         assert issubclass(made.Node, NodeComponent), kind  # type: ignore[arg-type]

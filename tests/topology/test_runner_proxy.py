@@ -4,11 +4,11 @@ import grpc
 import pulumi
 import pytest
 
-from engine.scripts import with_language_host
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.topology import load
+from talos_stacks.topology.runner_proxy import is_direct, proxy_conflict
 from tests.components.mocked import requests
-from tests.stack.small import small
-from topology import load
-from topology.runner_proxy import is_direct, proxy_conflict
+from tests.e2e.support.small import small
 
 PROXY = "http://user:hunter2@proxy.example.net:3128"
 
@@ -74,7 +74,7 @@ def test_update_is_rejected_and_preview_warns(monkeypatch):
 
 
 def test_program_reaches_pulumi_without_the_proxy(tmp_path, monkeypatch):
-    monkeypatch.setattr("engine.scripts.project", lambda: tmp_path)
+    monkeypatch.setattr("talos_stacks.pulumi_cli.shims.find_project", lambda: tmp_path)
     server = grpc.server(None)
     address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
     server.start()

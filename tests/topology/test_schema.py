@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from jsonschema import Draft7Validator
 
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.schema import stack_schema
 from tests.topology.stacks import CLUSTER_KEY, ROOT, read, stack_files, valid
-from topology.platforms import PLATFORMS
-from topology.schema import stack_schema
 
 STACKS = sorted(ROOT.glob("Pulumi.*.yaml"))
 

@@ -7,9 +7,18 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from findings import written
+from talos_stacks.findings import written
+from talos_stacks.topology import (
+    BareMetalNode,
+    Contract,
+    ProxmoxNode,
+    ProxmoxSettings,
+    Topology,
+    TopologyError,
+    Version,
+    load,
+)
 from tests.topology.stacks import ROOT, cluster, valid
-from topology import BareMetalNode, Contract, ProxmoxNode, ProxmoxSettings, Topology, TopologyError, Version, load
 
 
 def test_the_endpoint_is_the_vip_and_talosconfig_has_the_control_planes_own_addresses() -> None:

@@ -1,10 +1,10 @@
 """Servers of OpenStack, made from the Image Factory's openstack image: docs/adr/0042."""
 
-from components.edits import Words
-from components.nodes.openstack.identity import cloud, environment
-from components.nodes.openstack.node import Node
-from components.nodes.openstack.platform import Platform
-from components.nodes.openstack.sizes import disks
+from ...changes.analysis import Words
+from .node import Node
+from .platform import Platform
+from .provider import cloud, environment
+from .sizes import disks
 
 WORDS = Words(
     leaves=", and its server is deleted with its volumes",

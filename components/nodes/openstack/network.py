@@ -6,9 +6,10 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_openstack import networking
 
-from components.nodes.openstack.identity import settings_of
-from topology import Topology
-from topology.values import AnyAddress, AnyNetwork
+from talos_stacks.topology import Topology
+from talos_stacks.topology.types import AnyAddress, AnyNetwork
+
+from .provider import settings_of
 
 
 @dataclass(frozen=True)

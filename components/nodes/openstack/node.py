@@ -5,11 +5,12 @@ from collections.abc import Iterator, Mapping
 import pulumi
 from pulumi_openstack import blockstorage, compute, loadbalancer, networking
 
-from components.nodes.openstack.identity import server_of, settings_of
-from components.nodes.openstack.platform import Platform
-from components.nodes.shape import NodeArgs, NodeComponent, ProvisionedNode, patience
-from findings import Path
-from topology.topology import API_PORT
+from talos_stacks.findings import Path
+from talos_stacks.topology.topology import API_PORT
+
+from ..base import NodeArgs, NodeComponent, ProvisionedNode, patience
+from .platform import Platform
+from .provider import server_of, settings_of
 
 _NO_CONFIGURATION = "#cloud-config"
 """User data that Talos takes for somebody else's: it waits for its configuration in maintenance mode."""

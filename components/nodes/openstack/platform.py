@@ -6,13 +6,14 @@ import pulumi
 import pulumi_openstack as openstack
 from pulumi_openstack import compute, images
 
-from components.nodes.openstack.entrance import entrance
-from components.nodes.openstack.identity import provider, settings_of
-from components.nodes.openstack.network import network
-from components.nodes.openstack.security import security_groups
-from components.nodes.shape import PlatformArgs
-from machineconfig import DiskImage, disk_image
-from topology import Node, Topology
+from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.topology import Node, Topology
+
+from ..base import PlatformArgs
+from .api_endpoint import entrance
+from .network import network
+from .provider import provider, settings_of
+from .security import security_groups
 
 
 class Platform(pulumi.ComponentResource):

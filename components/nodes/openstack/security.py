@@ -6,9 +6,10 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_openstack import networking
 
-from components.nodes.openstack.identity import settings_of
-from machineconfig.ingress import Ingress, Opening, Subnets
-from topology import MachineType, Node, Topology
+from talos_stacks.machineconfig.ingress import Ingress, Opening, Subnets
+from talos_stacks.topology import MachineType, Node, Topology
+
+from .provider import settings_of
 
 
 @dataclass(frozen=True)

@@ -1,10 +1,10 @@
 """Virtual machines of Proxmox VE, made from the Image Factory's nocloud image."""
 
-from components.edits import Words
-from components.nodes.proxmox.identity import environment
-from components.nodes.proxmox.node import Node
-from components.nodes.proxmox.platform import Platform
-from components.nodes.proxmox.sizes import disks
+from ...changes.analysis import Words
+from .node import Node
+from .platform import Platform
+from .provider import environment
+from .sizes import disks
 
 WORDS = Words(
     leaves=", and its VM is deleted",

@@ -2,9 +2,10 @@
 
 import pulumi_proxmoxve as proxmoxve
 
-from components.nodes.proxmox.platform import Platform
-from topology import ProxmoxNode, ProxmoxSettings, Topology
-from topology.platforms.proxmox.node import PciDevice, serial_of
+from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
+from talos_stacks.topology.platforms.proxmox.node import PciDevice, serial_of
+
+from .platform import Platform
 
 
 def efi_disk(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyEfiDiskArgs | None:

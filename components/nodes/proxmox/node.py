@@ -5,11 +5,12 @@ from collections.abc import Mapping
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
-from components.nodes.proxmox import devices
-from components.nodes.proxmox.identity import settings_of, vm_of
-from components.nodes.proxmox.platform import Platform
-from components.nodes.shape import NodeArgs, NodeComponent, ProvisionedNode
-from findings import Path
+from talos_stacks.findings import Path
+
+from ..base import NodeArgs, NodeComponent, ProvisionedNode
+from . import devices
+from .platform import Platform
+from .provider import settings_of, vm_of
 
 OF_WHO_MADE_IT = (
     *("acpi", "amdSev", "audioDevice", "bootOrders", "cdrom", "description", "hookScriptFileId", "hotplug"),

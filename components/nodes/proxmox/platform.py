@@ -6,10 +6,11 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
-from components.nodes.proxmox.identity import provider, settings_of
-from components.nodes.shape import PlatformArgs
-from machineconfig import DiskImage, disk_image
-from topology import Node
+from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.topology import Node
+
+from ..base import PlatformArgs
+from .provider import provider, settings_of
 
 
 class Platform(pulumi.ComponentResource):

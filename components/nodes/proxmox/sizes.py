@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator
 
-from components.nodes.proxmox.identity import vm_of
-from components.nodes.shape import Disk, Known
-from topology import Node, Topology
+from talos_stacks.topology import Node, Topology
+
+from ..base import Disk, Known
+from .provider import vm_of
 
 
 def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:

@@ -1,10 +1,10 @@
 """Instances of Scaleway, made from the Image Factory's scaleway image, in a private network: docs/adr/0046."""
 
-from components.edits import Words
-from components.nodes.scaleway.identity import environment
-from components.nodes.scaleway.node import Node
-from components.nodes.scaleway.platform import Platform
-from components.nodes.scaleway.sizes import disks
+from ...changes.analysis import Words
+from .node import Node
+from .platform import Platform
+from .provider import environment
+from .sizes import disks
 
 WORDS = Words(
     leaves=", and its Instance is deleted with its volumes",

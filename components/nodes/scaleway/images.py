@@ -8,12 +8,13 @@ import pulumi
 from pulumiverse_scaleway import block, instance
 from pulumiverse_scaleway import object as storage
 
-from components.lifecycle import PACKAGE
-from components.nodes.scaleway.identity import Keys, object_storage, place_of, settings_of
-from components.nodes.shape import PlatformArgs
-from machineconfig import disk_image
-from provider.guard import marks_of
-from topology import Node
+from talos_stacks.lifecycle.foundation_guard.spec import marks_of
+from talos_stacks.machineconfig import disk_image
+from talos_stacks.topology import Node
+
+from ...resources.node import PACKAGE
+from ..base import PlatformArgs
+from .provider import Keys, object_storage, place_of, settings_of
 
 _ARCHITECTURES = {"amd64": "x86_64", "arm64": "arm64"}
 _GB = 10**9
@@ -26,7 +27,7 @@ class ImageFile(pulumi.CustomResource):
     key: pulumi.Output[str]
 
     def __init__(self, name: str, properties: Mapping[str, Any], opts: pulumi.ResourceOptions) -> None:
-        """Take what ``provider/image_file.py`` describes."""
+        """Take what ``talos_stacks/lifecycle/images/spec.py`` describes."""
         super().__init__(f"{PACKAGE}:index:ImageFile", name, dict(properties), opts)
 
 

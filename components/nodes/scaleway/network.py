@@ -8,10 +8,11 @@ import pulumi
 from pulumiverse_scaleway import ipam
 from pulumiverse_scaleway import network as vpc
 
-from components.nodes.scaleway.identity import Place, place_of, settings_of
-from components.nodes.shape import Ground
-from provider.guard import marks_of
-from topology import Topology
+from talos_stacks.lifecycle.foundation_guard.spec import marks_of
+from talos_stacks.topology import Topology
+
+from ..base import Ground
+from .provider import Place, place_of, settings_of
 
 
 @dataclass(frozen=True)

@@ -5,13 +5,14 @@ from collections.abc import Iterator, Mapping
 import pulumi
 from pulumiverse_scaleway import block, instance
 
-from components.nodes.adopting import first_asked
-from components.nodes.scaleway.door import leave_open
-from components.nodes.scaleway.identity import instance_of, place_of, settings_of
-from components.nodes.scaleway.platform import Platform
-from components.nodes.shape import NodeArgs, NodeComponent, ProvisionedNode, patience
-from findings import Path
-from topology.platforms.scaleway.node import BlockVolume
+from talos_stacks.findings import Path
+from talos_stacks.topology.platforms.scaleway.node import BlockVolume
+
+from ..base import NodeArgs, NodeComponent, ProvisionedNode, patience
+from ..imports import first_asked
+from .platform import Platform
+from .port_forwards import leave_open
+from .provider import instance_of, place_of, settings_of
 
 _KEYS: Mapping[str, Path] = {
     "additionalVolumeIds": ("volumes",),

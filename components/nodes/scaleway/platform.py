@@ -7,14 +7,15 @@ import pulumi
 import pulumiverse_scaleway as scaleway
 from pulumiverse_scaleway import instance
 
-from components.nodes.scaleway.door import leave_open, new_machines, warn
-from components.nodes.scaleway.entrance import load_balancer
-from components.nodes.scaleway.identity import place_of, provider, settings_of
-from components.nodes.scaleway.images import Images
-from components.nodes.scaleway.network import network
-from components.nodes.scaleway.route import check_route
-from components.nodes.shape import PlatformArgs
-from topology import Topology
+from talos_stacks.topology import Topology
+
+from ..base import PlatformArgs
+from .api_endpoint import load_balancer
+from .images import Images
+from .network import network
+from .port_forwards import leave_open, new_machines, warn
+from .provider import place_of, provider, settings_of
+from .route import check_route
 
 
 class Platform(pulumi.ComponentResource):

@@ -2,11 +2,12 @@
 
 import pulumi
 
-from components.nodes.scaleway.identity import SECRET_KEY, settings_of
-from components.nodes.scaleway.network import Network
-from scalewayapi import Client, ScalewayError
-from scalewayapi.gateway import default_routes
-from topology import Topology
+from talos_stacks.clients.scaleway import Client, ScalewayError
+from talos_stacks.clients.scaleway.gateway import default_routes
+from talos_stacks.topology import Topology
+
+from .network import Network
+from .provider import SECRET_KEY, settings_of
 
 _PATIENCE = 5.0  # seconds: a preview works without the API too
 

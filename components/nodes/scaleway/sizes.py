@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 
-from components.nodes.scaleway.identity import instance_of, settings_of
-from components.nodes.shape import Disk, Known
-from findings import Path
-from topology import Node, Topology
+from talos_stacks.findings import Path
+from talos_stacks.topology import Node, Topology
+
+from ..base import Disk, Known
+from .provider import instance_of, settings_of
 
 
 def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:

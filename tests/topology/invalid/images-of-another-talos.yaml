@@ -1,4 +1,4 @@
-# images.ahead.talos: v1.19.0 is not a Talos version this program knows (v1.10 to v1.14); choose one of those, or extend versioning/compatibility.py
+# images.ahead.talos: v1.19.0 is not a Talos version this program knows (v1.10 to v1.14); choose one of those, or extend talos_stacks/compatibility.py
 # images.new.talos: v1.12.4 is older than versions.talos, which is v1.13.9; write v1.12.4 there, and v1.13.9 in the other images
 config:
   talos-stacks:cluster:

@@ -1,4 +1,4 @@
-# images.default.extensions: siderolabs/qlogic-firmwar is not a known system extension; correct it (is it siderolabs/qlogic-firmware?), or add a new one to topology/extensions.py
+# images.default.extensions: siderolabs/qlogic-firmwar is not a known system extension; correct it (is it siderolabs/qlogic-firmware?), or add a new one to talos_stacks/topology/extensions.py
 config:
   talos-stacks:cluster:
     name: demo

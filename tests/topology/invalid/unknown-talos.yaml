@@ -1,4 +1,4 @@
-# versions.talos: v1.9.5 is not a Talos version this program knows (v1.10 to v1.14); choose one of those, or extend versioning/compatibility.py
+# versions.talos: v1.9.5 is not a Talos version this program knows (v1.10 to v1.14); choose one of those, or extend talos_stacks/compatibility.py
 config:
   talos-stacks:cluster:
     name: demo

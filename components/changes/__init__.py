@@ -1,0 +1,1 @@
+"""Compare the stack file with the deployed state, and report errors, warnings and notes."""

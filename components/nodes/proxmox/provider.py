@@ -1,0 +1,44 @@
+"""Who asks Proxmox VE, and where: the stack alone says it."""
+
+from collections.abc import Mapping
+
+import pulumi
+import pulumi_proxmoxve as proxmoxve
+
+from talos_stacks.topology import Node, ProxmoxNode, ProxmoxSettings, Topology
+
+API_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
+
+
+def environment(topology: Topology) -> Mapping[str, str | None]:
+    """Return what the provider would take from the shell where the stack says nothing."""
+    settings = settings_of(topology)
+    unset = ("API_TOKEN", "USERNAME", "PASSWORD", "AUTH_TICKET", "CSRF_PREVENTION_TOKEN", "OTP")
+    return {
+        "PROXMOX_VE_ENDPOINT": settings.endpoint,
+        "PROXMOX_VE_INSECURE": str(settings.insecure).lower(),
+        **{f"PROXMOX_VE_{name}": None for name in unset},
+    }
+
+
+def provider(name: str, settings: ProxmoxSettings, opts: pulumi.ResourceOptions) -> proxmoxve.Provider:
+    """Make the provider of a cluster."""
+    return proxmoxve.Provider(
+        name,
+        endpoint=settings.endpoint,
+        insecure=settings.insecure,
+        api_token=pulumi.Config().require_secret(API_TOKEN),
+        opts=opts,
+    )
+
+
+def settings_of(topology: Topology) -> ProxmoxSettings:
+    """Return what the stack file says of Proxmox VE."""
+    assert isinstance(topology.platform, ProxmoxSettings)  # noqa: S101 - PLATFORMS has chosen this module by its kind
+    return topology.platform
+
+
+def vm_of(node: Node) -> ProxmoxNode:
+    """Return a node with what only this platform knows of it."""
+    assert isinstance(node, ProxmoxNode)  # noqa: S101 - the topology gives every platform its own nodes
+    return node

@@ -1,0 +1,1 @@
+"""Node order and health gates."""

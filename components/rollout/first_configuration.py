@@ -1,0 +1,69 @@
+"""A machine's first configuration is applied in the mode `auto`, whatever `rollout.applyMode` is.
+
+Up to Talos 1.12, maintenance mode rejects `no_reboot` and `staged`. From 1.13 on it accepts `staged` and never boots.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+import pulumi
+
+from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.clients.talos.conditions import ANSWERS, Unmet
+from talos_stacks.clients.talos.errors import Code
+from talos_stacks.clients.talos.polling import Patience, until_met
+from talos_stacks.topology import Node
+
+from ..changes.config_impact import configuration_in
+from ..state.deployed import Record
+
+_AUTO = "auto"
+_UNPARSABLE = "failed to parse config"
+"""Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
+_PROVIDER_MODES = {"auto": _AUTO, "reboot": _AUTO, "no_reboot": "no_reboot", "staged": "staged"}
+"""The Talos provider's mode for each `rollout.applyMode`. The rollout does the reboot, because it drains first."""
+
+
+def choose_apply_mode(wanted: str, name: str, record: Record, configuration: pulumi.Output[str]) -> pulumi.Input[str]:
+    """Return the mode of a node's ConfigurationApply for the `rollout.applyMode` in `wanted`.
+
+    A node that was configured with `auto` keeps that mode until its configuration changes. A different mode alone would
+    apply the configuration again.
+    """
+    mode = _PROVIDER_MODES[wanted]
+    if mode == _AUTO or name not in record.joined:
+        return _AUTO
+    applied = record.nodes[name]
+    if applied.mode != _AUTO:
+        return mode
+    return pulumi.Output.unsecret(configuration.apply(lambda text: _AUTO if text == applied.text else mode))
+
+
+async def leave_maintenance_mode(
+    node: Node, inputs: Mapping[str, Any] | None, credentials: Credentials, patience: Patience
+) -> None:
+    """Configure a machine in maintenance mode if the provider would not, given the `inputs` of its apply.
+
+    The state does not show every machine that is new: Pulumi may replace a VM in this update, or somebody may have
+    reset one. The provider then applies the same configuration again, which changes nothing.
+
+    Raises:
+        NotReady: The machine did not accept the configuration in time.
+        TalosError: The configuration is invalid.
+    """
+    if await pulumi.Output.from_input((inputs or {}).get("applyMode", _AUTO)).future() == _AUTO:
+        return
+    configuration = await configuration_in(inputs)
+
+    async def apply() -> Unmet | None:
+        try:
+            await (await fleet.anonymous(node)).apply(configuration)
+        except TalosError as error:
+            if error.code is Code.INVALID_ARGUMENT or error.message.startswith(_UNPARSABLE):
+                raise
+            if await ANSWERS.unmet(fleet, node):  # otherwise only the answer was lost
+                return Unmet(error.message, error.cure, "it to accept its first configuration")
+        return None
+
+    async with patience.fleet(credentials) as fleet:
+        await until_met(node, apply, patience)

@@ -1,0 +1,1 @@
+"""Read and migrate the previous Pulumi state."""

@@ -1,0 +1,29 @@
+"""Rows as people read them."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from talos_stacks.cli.terminal import paint
+
+
+def table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
+    """Yield a line of headings, which are the keys of the rows, and one for each row."""
+    if not rows:
+        return
+    widths = {name: max(len(heading(name)), *(len(row[name]) for row in rows)) for name in rows[0]}
+    yield paint("  ".join(heading(name).ljust(width) for name, width in widths.items()).rstrip(), "bold")
+    for row in rows:
+        yield "  ".join(row[name].ljust(width) for name, width in widths.items()).rstrip()
+
+
+def heading(name: str) -> str:
+    """Return how a key is written above a column: DB SIZE of dbSize."""
+    return re.sub(r"(?=[A-Z])", " ", name).upper()
+
+
+def told(value: Any) -> str:
+    """Return a value as people read it."""
+    if value is None:
+        return "unknown"
+    return {True: "yes", False: "no"}[value] if isinstance(value, bool) else str(value)

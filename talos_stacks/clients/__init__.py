@@ -1,0 +1,1 @@
+"""API clients for Talos, Kubernetes, Scaleway and OpenStack."""

@@ -1,0 +1,67 @@
+"""Extensions of grpclib: a channel that tracks its TCP connections, and bulk reads from a stream.
+
+grpclib has no public hooks for either, so this module uses its private attributes.
+"""
+
+import asyncio
+from typing import Any
+
+from grpclib import client
+from grpclib.protocol import H2Protocol
+
+from talos_stacks.clients.talos.framing import MAX_FRAME, FrameMerger
+
+BATCH = 256 * 1024
+"""Bytes that one bulk read collects, unless the stream ends first."""
+
+
+class Channel(client.Channel):
+    """A channel that counts the TCP connections that the machine has accepted, and merges small incoming frames."""
+
+    accepted = 0
+
+    @property
+    def is_connected(self) -> bool:
+        """Return whether a connection is open and its TLS handshake is complete."""
+        return self._connected
+
+    def _protocol_factory(self) -> H2Protocol:
+        # asyncio calls this after the TCP handshake and before the TLS handshake.
+        self.accepted += 1
+        return _MergingProtocol(client.Handler(), self._config, self._h2_config)
+
+
+class _MergingProtocol(H2Protocol):
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Let h2 accept merged frames. The peer is not told, and keeps sending frames of the default size."""
+        super().connection_made(transport)
+        self.connection._connection.max_inbound_frame_size = MAX_FRAME
+        self._merger = FrameMerger()
+
+    def data_received(self, data: bytes) -> None:
+        """Pass the complete frames on to h2."""
+        super().data_received(self._merger.feed(data))
+
+
+class BodyReader:
+    """Read the body of a response without decoding it. Data is acknowledged as it is read, which bounds the backlog."""
+
+    def __init__(self, stream: client.Stream[Any, Any]) -> None:
+        """Take a stream whose response headers have arrived."""
+        self._stream = stream
+        self._consumed = 0
+        transport: Any = stream._stream._transport
+        transport._ssl_protocol.max_size = BATCH  # talosapi.tls keeps the reads of all other connections small
+
+    async def read(self) -> bytes:
+        """Return the next ``BATCH`` bytes, fewer at the end of the stream, and none after it."""
+        raw, parts, end = self._stream._stream, [], self._consumed + BATCH
+        with self._stream._wrapper:
+            while self._consumed < end:
+                # grpclib fails if the stream ends before the requested size, so request only what has arrived.
+                part = await raw.recv_data(max(1, min(raw.data_received, end) - self._consumed))
+                if not part:
+                    break
+                self._consumed += len(part)
+                parts.append(part)
+        return b"".join(parts)

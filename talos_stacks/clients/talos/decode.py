@@ -1,0 +1,298 @@
+"""From the API's messages to values."""
+
+import contextlib
+import io
+import tarfile
+import zlib
+from collections.abc import Callable, Iterable, Mapping
+from ipaddress import ip_address
+from typing import Any
+
+import yaml
+from google.protobuf.json_format import MessageToDict
+from google.protobuf.message import DecodeError
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from talos_stacks.clients.talos import models as results
+from talos_stacks.clients.talos.gen import (
+    cosi_pb2,
+    kubernetes_pb2,
+    lifecycle_pb2,
+    machine_pb2,
+    resources_pb2,
+    storage_pb2,
+)
+from talos_stacks.clients.talos.kubernetes_images import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
+
+_LARGEST_KUBECONFIG = 1 << 20  # bytes
+_LAST_LINES = 3
+_RUNNING = "CONTAINER_RUNNING"
+_IMAGES: Mapping[Component, Callable[[bytes], str]] = {
+    API_SERVER: lambda spec: resources_pb2.APIServerConfigSpec.FromString(spec).image,
+    CONTROLLER_MANAGER: lambda spec: resources_pb2.ControllerManagerConfigSpec.FromString(spec).image,
+    SCHEDULER: lambda spec: resources_pb2.SchedulerConfigSpec.FromString(spec).image,
+    KUBELET: lambda spec: resources_pb2.KubeletSpecSpec.FromString(spec).image,
+}
+
+
+def version(message: machine_pb2.Version) -> results.Version:
+    """Return a version."""
+    return results.Version(
+        tag=message.version.tag,
+        arch=message.version.arch,
+        platform=message.platform.name,
+        mode=message.platform.mode,
+        rbac=message.features.rbac,
+    )
+
+
+def version_resource(spec: bytes) -> results.Version | None:
+    """Return the version in a Version resource, which has only the tag; None if the bytes hold no tag."""
+    try:
+        tag = resources_pb2.VersionSpec.FromString(spec).version
+    except DecodeError:
+        return None
+    return results.Version(tag=tag, arch="", platform="", mode="", rbac=False) if tag else None
+
+
+def stored_kubeconfig(spec: bytes) -> str | None:
+    """Return the admin kubeconfig in a KubernetesSecrets resource; None if the bytes hold none."""
+    try:
+        return kubernetes_pb2.KubernetesCertsSpec.FromString(spec).admin_kubeconfig or None
+    except DecodeError:
+        return None
+
+
+def applied(message: machine_pb2.ApplyConfiguration) -> results.Applied:
+    """Return what became of a configuration; an unknown mode counts as AUTO."""
+    known = {mode.value for mode in results.ApplyMode}
+    mode = results.ApplyMode(message.mode) if message.mode in known else results.ApplyMode.AUTO
+    return results.Applied(mode=mode, details=message.mode_details, warnings=tuple(message.warnings))
+
+
+def service(message: machine_pb2.ServiceInfo) -> results.Service:
+    """Return a service with the last thing said about it."""
+    events = message.events.events
+    starts = [index for index, event in enumerate(events) if event.state == "Starting"]
+    return results.Service(
+        id=message.id,
+        state=message.state,
+        healthy=None if message.health.unknown or not message.HasField("health") else message.health.healthy,
+        message=_service_message(message),
+        started=_seconds(events[starts[-1]].ts) if starts else 0.0,
+        has_crashed=any("going to restart" in event.msg for event in events[starts[-1] if starts else 0 :]),
+    )
+
+
+def _service_message(message: machine_pb2.ServiceInfo) -> str:
+    """Return the failed health check of a running service, and otherwise the last event without its log line.
+
+    The health message of a service that has crashed or is starting is only "service not running" or "Unknown".
+    """
+    events, health = message.events.events, message.health
+    is_failing = message.state == "Running" and not (health.healthy or health.unknown)
+    if not events or (is_failing and health.last_message):
+        return health.last_message
+    return events[-1].msg.partition(" (last log ")[0]
+
+
+def resource(message: cosi_pb2.Resource) -> results.Resource:
+    """Return a resource. Until its first update, ``updated`` can be older than ``created``."""
+    metadata = message.metadata
+    changed = _seconds(metadata.created if metadata.version == "1" else metadata.updated)
+    return results.Resource(metadata.id, metadata.version, changed, message.spec.proto_spec)
+
+
+def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[results.Container, ...]:
+    """Return the containers of pods, without their sandboxes."""
+    return tuple(
+        results.Container(
+            info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING, info.pid
+        )
+        for info in messages
+        if info.id != info.pod_id
+    )
+
+
+def _seconds(time: Timestamp) -> float:
+    return time.seconds + time.nanos / 1e9
+
+
+def cluster_member(spec: bytes) -> results.ClusterMember | None:
+    """Return a node from the spec of a discovery Member resource, or None if the spec cannot be read."""
+    try:
+        member = resources_pb2.MemberSpec.FromString(spec)
+        addresses = tuple(str(ip_address(address.ip)) for address in member.addresses)
+    except (DecodeError, ValueError):
+        return None
+    is_control_plane = member.machine_type in {resources_pb2.INIT, resources_pb2.CONTROL_PLANE}
+    return results.ClusterMember(member.hostname, addresses, is_control_plane)
+
+
+def etcd_member(message: machine_pb2.EtcdMember) -> results.EtcdMember:
+    """Return a member."""
+    return results.EtcdMember(
+        id=message.id,
+        hostname=message.hostname,
+        peer_urls=tuple(message.peer_urls),
+        client_urls=tuple(message.client_urls),
+        is_learner=message.is_learner,
+    )
+
+
+def etcd_status(message: machine_pb2.EtcdMemberStatus) -> results.EtcdStatus:
+    """Return a member's status."""
+    return results.EtcdStatus(
+        member_id=message.member_id,
+        leader=message.leader,
+        raft_index=message.raft_index,
+        raft_term=message.raft_term,
+        raft_applied_index=message.raft_applied_index,
+        db_size=message.db_size,
+        db_size_in_use=message.db_size_in_use,
+        is_learner=message.is_learner,
+        errors=tuple(message.errors),
+        version=message.protocol_version,
+        storage_version=message.storage_version,
+    )
+
+
+def etcd_alarms(messages: Iterable[machine_pb2.EtcdMemberAlarm]) -> tuple[results.EtcdAlarm, ...]:
+    """Return the alarms that are raised."""
+    named = {number: name for name, number in machine_pb2.EtcdMemberAlarm.AlarmType.items()}
+    return tuple(
+        results.EtcdAlarm(each.member_id, named.get(each.alarm, str(each.alarm)))
+        for each in messages
+        if each.alarm != machine_pb2.EtcdMemberAlarm.NONE
+    )
+
+
+def disk(message: storage_pb2.Disk) -> results.Disk:
+    """Return a disk."""
+    return results.Disk(
+        device_name=message.device_name,
+        size=message.size,
+        model=message.model,
+        serial=message.serial,
+        wwid=message.wwid,
+        bus_path=message.bus_path,
+        system_disk=message.system_disk,
+        readonly=message.readonly,
+    )
+
+
+def machine_status(spec: bytes) -> results.MachineStatus | None:
+    """Return a machine's status, None when the bytes are none; a stage of a newer Talos is UNKNOWN."""
+    try:
+        message = resources_pb2.MachineStatusSpec.FromString(spec)
+    except DecodeError:
+        return None
+    known = {stage.value for stage in results.Stage}
+    return results.MachineStatus(
+        stage=results.Stage(message.stage) if message.stage in known else results.Stage.UNKNOWN,
+        ready=message.status.ready,
+        unmet=tuple((condition.name, condition.reason) for condition in message.status.unmet_conditions),
+    )
+
+
+def time_status(spec: bytes) -> bool | None:
+    """Return whether a machine's time is synchronised or not meant to be, None when the bytes say nothing of it."""
+    try:
+        message = resources_pb2.TimeStatusSpec.FromString(spec)
+    except DecodeError:
+        return None
+    return message.synced or message.sync_disabled
+
+
+def machine_configuration(spec: bytes) -> str | None:
+    """Return the text of a configuration, None when the bytes hold none."""
+    try:
+        return resources_pb2.MachineConfigSpec.FromString(spec).yaml_marshalled.decode() or None
+    except (DecodeError, UnicodeDecodeError):
+        return None
+
+
+def passes_kernel_arguments(configuration: str) -> bool:
+    """Tell whether a configuration has kernel arguments for the boot loader, which only GRUB takes from there."""
+    if "extraKernelArgs" not in configuration:  # few have any, and reading all of it takes long
+        return False
+    try:
+        found = [each for each in yaml.safe_load_all(configuration) if isinstance(each, dict) and "kind" not in each]
+        install = (found[0].get("machine") or {}).get("install") or {} if found else {}
+    except (yaml.YAMLError, AttributeError):
+        return False
+    return bool(install.get("extraKernelArgs")) and not install.get("grubUseUKICmdline")
+
+
+def kubeconfig(archive: bytes) -> str | None:
+    """Return the kubeconfig in a tar.gz, or None if that is not its first member.
+
+    Talos never closes the tar, so it has no padding and no end blocks: nothing after the first member can be read.
+    """
+    try:
+        with tarfile.open(fileobj=io.BytesIO(archive), mode="r|gz") as tar:
+            member = tar.next()
+            if member is None or member.name != "kubeconfig" or member.size > _LARGEST_KUBECONFIG:
+                return None
+            file = tar.extractfile(member)
+            return file.read().decode() if file else None
+    except (tarfile.TarError, OSError, EOFError, UnicodeDecodeError, zlib.error):
+        return None
+
+
+def volume_location(spec: bytes) -> str | None:
+    """Return a volume's block device: empty for a directory, None if the status cannot be decoded."""
+    try:
+        return resources_pb2.VolumeStatusSpec.FromString(spec).location
+    except DecodeError:
+        return None
+
+
+def layers(specs: Iterable[bytes]) -> dict[str, str]:
+    """Return the layers of an image by name, with their versions: its extensions, and ``schematic`` with its id."""
+    found = {}
+    for spec in specs:
+        with contextlib.suppress(DecodeError):
+            layer = resources_pb2.ExtensionStatusSpec.FromString(spec)
+            found[layer.metadata.name] = layer.metadata.version
+    return found
+
+
+def installed(progress: Iterable[lifecycle_pb2.LifecycleServiceInstallProgress]) -> results.Installed:
+    """Return how an installer ended."""
+    said, code = [], None
+    for part in progress:
+        if part.WhichOneof("response") == "exit_code":
+            code = part.exit_code
+        elif part.message.strip():
+            said.append(part.message.strip())
+    return results.Installed(code, tuple(said[-_LAST_LINES:]))
+
+
+def component_image(component: Component, spec: bytes) -> str | None:
+    """Return the image of a part of Kubernetes, None when the bytes say none."""
+    try:
+        return _IMAGES[component](spec) or None
+    except DecodeError:
+        return None
+
+
+def manifest(spec: bytes) -> list[dict[str, Any]] | None:
+    """Return the objects of a manifest, None when the bytes are none."""
+    try:
+        items = resources_pb2.ManifestSpec.FromString(spec).items
+    except DecodeError:
+        return None
+    return [_whole(MessageToDict(each.object)) for each in items]
+
+
+def _whole(value: Any) -> Any:
+    """Return what a Struct holds with its whole numbers as such: it has floats only."""
+    match value:
+        case dict():
+            return {key: _whole(each) for key, each in value.items()}
+        case list():
+            return [_whole(each) for each in value]
+        case float() if value.is_integer():
+            return int(value)
+    return value

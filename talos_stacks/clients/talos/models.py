@@ -1,0 +1,208 @@
+"""What machines answer, as values."""
+
+from dataclasses import dataclass, field
+from enum import Enum
+
+from talos_stacks.clients.talos.gen import machine_pb2
+
+
+class ApplyMode(Enum):
+    """When a configuration takes effect; the values are the API's."""
+
+    REBOOT = machine_pb2.ApplyConfigurationRequest.REBOOT
+    AUTO = machine_pb2.ApplyConfigurationRequest.AUTO
+    NO_REBOOT = machine_pb2.ApplyConfigurationRequest.NO_REBOOT
+    STAGED = machine_pb2.ApplyConfigurationRequest.STAGED
+    TRY = machine_pb2.ApplyConfigurationRequest.TRY
+
+
+class RebootMode(Enum):
+    """How a machine goes down."""
+
+    DEFAULT = machine_pb2.RebootRequest.DEFAULT
+    POWERCYCLE = machine_pb2.RebootRequest.POWERCYCLE
+    FORCE = machine_pb2.RebootRequest.FORCE
+
+
+class WipeMode(Enum):
+    """What a reset erases."""
+
+    ALL = machine_pb2.ResetRequest.ALL
+    SYSTEM_DISK = machine_pb2.ResetRequest.SYSTEM_DISK
+    USER_DISKS = machine_pb2.ResetRequest.USER_DISKS
+
+
+class Stage(Enum):
+    """Where in its life a machine is; the values are those of Talos's MachineStatus resource."""
+
+    UNKNOWN = 0
+    BOOTING = 1
+    INSTALLING = 2
+    MAINTENANCE = 3
+    RUNNING = 4
+    REBOOTING = 5
+    SHUTTING_DOWN = 6
+    RESETTING = 7
+    UPGRADING = 8
+
+    @property
+    def ends(self) -> bool:
+        """Tell whether the machine is on its way down."""
+        return self in (Stage.REBOOTING, Stage.SHUTTING_DOWN, Stage.RESETTING, Stage.UPGRADING)
+
+
+@dataclass(frozen=True)
+class Version:
+    """The Talos that runs. ``tag`` is like v1.13.9, ``platform`` like metal."""
+
+    tag: str
+    arch: str
+    platform: str
+    mode: str
+    rbac: bool
+
+
+@dataclass(frozen=True)
+class Applied:
+    """What a machine did with a configuration; in a dry run, what it would do."""
+
+    mode: ApplyMode
+    details: str
+    warnings: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Installed:
+    """How an installer ended: its exit code, None where it did not say one, and its last lines."""
+
+    exit_code: int | None
+    said: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Service:
+    """A service of Talos, such as etcd. ``healthy`` is None where nothing is known of it."""
+
+    id: str
+    state: str
+    healthy: bool | None
+    message: str
+    started: float = field(default=0.0, compare=False)
+    """When Talos last started it, as Unix time on the machine's clock; 0 if its events do not reach that far back."""
+    has_crashed: bool = False
+    """Its process has exited since then."""
+
+    @property
+    def up(self) -> bool:
+        """Tell whether it runs and says that it is healthy."""
+        return self.state == "Running" and self.healthy is True
+
+
+@dataclass(frozen=True)
+class ClusterMember:
+    """A node that cluster discovery knows."""
+
+    hostname: str
+    addresses: tuple[str, ...]
+    is_control_plane: bool
+
+
+@dataclass(frozen=True)
+class EtcdMember:
+    """A member as the member list has it. A learner does not vote."""
+
+    id: int
+    hostname: str
+    peer_urls: tuple[str, ...]
+    client_urls: tuple[str, ...]
+    is_learner: bool
+
+
+@dataclass(frozen=True)
+class EtcdStatus:
+    """A member's own view of itself. ``leader`` is a member id, 0 when it knows of none; sizes are in bytes.
+
+    ``version`` is the etcd that runs, as far as it says so.
+    """
+
+    member_id: int
+    leader: int
+    raft_index: int
+    raft_term: int
+    raft_applied_index: int
+    db_size: int
+    db_size_in_use: int
+    is_learner: bool
+    errors: tuple[str, ...]
+    version: str
+    storage_version: str
+
+
+@dataclass(frozen=True)
+class EtcdAlarm:
+    """An alarm that a member raised: NOSPACE or CORRUPT."""
+
+    member_id: int
+    kind: str
+
+
+@dataclass(frozen=True)
+class Disk:
+    """A disk of the machine; ``size`` in bytes."""
+
+    device_name: str
+    size: int
+    model: str
+    serial: str
+    wwid: str
+    bus_path: str
+    system_disk: bool
+    readonly: bool
+
+
+@dataclass(frozen=True)
+class MachineStatus:
+    """The stage a machine is in, and what is missing for it to be ready: pairs of condition and reason."""
+
+    stage: Stage
+    ready: bool
+    unmet: tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True)
+class Running:
+    """A part of Kubernetes as Talos runs it: its image, and the version of the resource that names the image."""
+
+    image: str
+    version: str
+
+
+@dataclass(frozen=True)
+class Resource:
+    """A resource of the machine's state. ``changed`` is Unix time on the machine's clock; ``spec`` may hold secrets."""
+
+    id: str
+    version: str
+    changed: float
+    spec: bytes = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Container:
+    """A container of a Kubernetes pod. ``pod`` is ``<namespace>/<name>``; ``id`` is the start of its container ID."""
+
+    pod: str
+    name: str
+    id: str
+    image: str
+    running: bool
+    pid: int
+
+    def is_of(self, static_pod: str, name: str) -> bool:
+        """Return whether it is this container of a static pod. The kubelet appends the node name to ``static_pod``."""
+        return self.name == name and self.pod.startswith(f"{static_pod}-")
+
+    @property
+    def path(self) -> str:
+        """The name under which Talos serves its log."""
+        return f"{self.pod}:{self.name}:{self.id}"

@@ -1,0 +1,36 @@
+"""Explain a failed image pull, and tell an unreachable registry from an unreachable node."""
+
+from talos_stacks.clients.talos.errors import SILENT, Code, TalosError
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.clients.talos.pool import Fleet, Machine
+
+
+async def explain_failed_pull(fleet: Fleet, machine: Machine, image: str, error: TalosError) -> str:
+    """Return why a node cannot pull an image, or an empty string if the node itself is unreachable or rebooting.
+
+    Up to 1.13, Talos retries every failure but "not found" for 20 minutes and reports nothing meanwhile. A DNS,
+    firewall, TLS or login problem therefore shows as a call that times out, or that a proxy cuts for being idle.
+    """
+    if error.code not in SILENT:
+        return f"cannot pull {image}: {error.message}"
+    try:
+        stage = (await (await fleet.client(machine)).machine_status()).stage
+    except TalosError:
+        return ""
+    if error.code is Code.DEADLINE_EXCEEDED and not stage.ends:
+        problem = "the pull timed out, although the node answers"
+    elif stage is Stage.RUNNING:
+        problem = f"the pull was cut off, although the node answers ({error.message})"
+    else:
+        return ""
+    return f"cannot pull {image}: {problem}; {registry_hint(machine, image)}"
+
+
+def registry_hint(machine: Machine, image: str) -> str:
+    """Return how to find out why a node's pull does not finish."""
+    host, slash, _ = image.partition("/")
+    registry = host if slash and (host == "localhost" or "." in host or ":" in host) else "docker.io"
+    return (
+        f"check that the node can reach {registry} or its mirror (DNS, firewall, TLS, credentials);"
+        f" `talosctl -n {machine.address} dmesg` shows why each attempt failed"
+    )

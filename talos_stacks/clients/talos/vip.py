@@ -1,0 +1,37 @@
+"""Move the VIP off a control plane before its API server restarts.
+
+Talos keeps the VIP on a node whose API server is down, even permanently. It gives the VIP up when the kubelet stops,
+and then queues for it behind the other control planes. Restarting the kubelet leaves all pods running.
+"""
+
+from dataclasses import replace
+
+from talos_stacks.clients.talos.conditions import Condition, Unmet
+from talos_stacks.clients.talos.errors import NotReady, TalosError
+from talos_stacks.clients.talos.kubernetes_images import KUBELET
+from talos_stacks.clients.talos.polling import Patience, label, until_met
+from talos_stacks.clients.talos.pool import Fleet, Machine
+
+_LONGEST = 30.0  # seconds
+
+
+async def hand_off(fleet: Fleet, machine: Machine, patience: Patience) -> None:
+    """Move the VIP to another control plane if this one holds it. A failure is only reported: the change may fix it."""
+    holds = None
+    try:
+        if holds := await _holds_vip(fleet, machine):
+            await (await fleet.client(machine)).restart_service(KUBELET.name)
+            short = replace(patience, timeout=min(patience.timeout, _LONGEST))
+            await until_met(machine, lambda: _RELEASED.unmet(fleet, machine), short)
+            patience.report(f"{label(machine)}: moved the VIP to another control plane")
+    except (NotReady, TalosError):
+        if holds:
+            patience.report(f"{label(machine)}: could not move the VIP, which is down while this API server restarts")
+
+
+async def _holds_vip(fleet: Fleet, machine: Machine) -> Unmet | None:
+    addresses = await (await fleet.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
+    return Unmet("it holds the VIP", "") if any(name.startswith("vip/") for name in addresses) else None
+
+
+_RELEASED = Condition("the VIP to move to another control plane", _holds_vip)

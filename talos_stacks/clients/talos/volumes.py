@@ -1,0 +1,17 @@
+"""The system volumes that a reset has to wipe together with EPHEMERAL."""
+
+from collections.abc import Sequence
+
+from talos_stacks.clients.talos.client import Client
+
+VAR_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
+"""Directories on EPHEMERAL, which from Talos 1.14 on can be partitions. Wiping EPHEMERAL spares such a partition."""
+
+
+async def labels_to_wipe(client: Client, labels: Sequence[str]) -> tuple[str, ...]:
+    """Return the labels of a reset, adding to EPHEMERAL the volumes under /var that the node has as partitions."""
+    missing = [label for label in VAR_VOLUMES if label not in labels]
+    if "EPHEMERAL" not in labels or not missing:
+        return tuple(labels)
+    partitions = await client.partitions()
+    return (*labels, *(label for label in missing if label in partitions))

@@ -1,0 +1,54 @@
+"""Roll out a change of secrets that restarts the kubelet and the static pods, one machine at a time."""
+
+import asyncio
+from collections.abc import Sequence
+
+from talos_stacks.clients.talos.conditions import WORKER, control_plane
+from talos_stacks.clients.talos.polling import Patience, wait
+from talos_stacks.clients.talos.propagation import SETTLE
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.rotation.apply import Change, Reconfiguring
+
+
+class RollingRestart:
+    """Changes machines behind health gates. Methods raise NotReady, TalosError and Refused."""
+
+    def __init__(
+        self, control_planes: Sequence[Machine], workers: Sequence[Machine], machines: Reconfiguring, patience: Patience
+    ) -> None:
+        """All machines must accept clients of the newest Talos CA."""
+        self._control_planes = control_planes
+        self._workers = workers
+        self._machines = machines
+        self._patience = patience
+
+    async def change_control_planes(self, change: Change, message: str) -> None:
+        """Change each control plane while all are healthy, including one that an interrupted run has changed."""
+        await self._machines.leave_out_absent(self._control_planes)
+        await self._wait_for_control_planes()
+        for machine in self._machines.running(self._control_planes):
+            if await self._apply(machine, change, message):
+                await self._wait_for_control_planes()
+
+    async def change_worker(self, worker: Machine, change: Change, message: str) -> None:
+        """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
+        await self._apply(worker, change, message)
+        wanted = [(machine, WORKER) for machine in self._machines.running([worker])]
+        await wait(wanted, self._machines.newest_credentials, patience=self._patience)
+
+    async def change_all(self, change: Change, message: str) -> None:
+        """Change the control planes, then the workers."""
+        await self.change_control_planes(change, message)
+        for worker in self._machines.running(self._workers):
+            await self.change_worker(worker, change, message)
+
+    async def _apply(self, machine: Machine, change: Change, message: str) -> bool:
+        changed = await self._machines.give(machine, change, message)
+        if changed:
+            await asyncio.sleep(SETTLE)
+        return changed
+
+    async def _wait_for_control_planes(self) -> None:
+        members = self._machines.running(self._control_planes)
+        wanted = [(member, control_plane([peer for peer in members if peer is not member])) for member in members]
+        await wait(wanted, self._machines.newest_credentials, patience=self._patience)

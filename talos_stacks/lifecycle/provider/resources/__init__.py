@@ -1,0 +1,38 @@
+"""The resources of this provider. Each module has one class with the methods of ``shape.Resource``."""
+
+from collections.abc import Mapping
+
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.provider.resources.base import Resource
+from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
+from talos_stacks.lifecycle.provider.resources.guard import GuardResource
+from talos_stacks.lifecycle.provider.resources.image_file import ImageFileResource
+from talos_stacks.lifecycle.provider.resources.kubernetes import KubernetesResource
+from talos_stacks.lifecycle.provider.resources.manifests import ManifestsResource
+from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+from talos_stacks.lifecycle.provider.resources.password import PasswordResource
+from talos_stacks.lifecycle.provider.resources.release import ReleaseResource
+from talos_stacks.lifecycle.provider.resources.rotated_secrets import RotatedSecretsResource
+from talos_stacks.lifecycle.provider.resources.rotation import RotationResource
+
+RESOURCES: Mapping[str, Resource] = {
+    "talos-lifecycle:index:Departure": DepartureResource(),
+    "talos-lifecycle:index:Guard": GuardResource(),
+    "talos-lifecycle:index:ImageFile": ImageFileResource(),
+    "talos-lifecycle:index:Kubernetes": KubernetesResource(),
+    "talos-lifecycle:index:Manifests": ManifestsResource(),
+    "talos-lifecycle:index:Membership": MembershipResource(),
+    "talos-lifecycle:index:Password": PasswordResource(),
+    "talos-lifecycle:index:Release": ReleaseResource(),
+    "talos-lifecycle:index:RotatedSecrets": RotatedSecretsResource(),
+    "talos-lifecycle:index:Rotation": RotationResource(),
+}
+"""By type token. A module loads what asks machines when it asks one: a preview asks none."""
+
+
+def resource_of(urn: str) -> Resource:
+    """Return what serves a resource, by the type in its URN. Raises Refused."""
+    token = urn.split("::")[-2].rpartition("$")[2]
+    if token not in RESOURCES:
+        raise Refused(f"{token} is no resource of this provider; there are: {', '.join(RESOURCES)}")
+    return RESOURCES[token]

@@ -1,0 +1,135 @@
+"""Rotate the CAs and the bootstrap token of a running cluster: each step on all machines, behind health gates."""
+
+import ssl
+from collections.abc import Collection, Sequence
+from contextlib import AsyncExitStack
+from functools import partial
+
+from talos_stacks.clients.kubernetes import Client as KubernetesClient
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.kubernetes.nodes import last_heartbeat, node_at
+from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
+from talos_stacks.clients.talos.conditions import ANSWERS, Unmet
+from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.clients.talos.polling import Patience, Report, until_met, wait
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.node.restart_gate import RollingRestart
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.rotation.apply import LIFETIME, Change, Reconfiguring, credentials
+from talos_stacks.lifecycle.rotation.generate import Authorities
+from talos_stacks.lifecycle.rotation.steps import Place, Step, after
+from talos_stacks.lifecycle.rotation.token import rotate_token
+from talos_stacks.machinery.pki import client_certificate
+from talos_stacks.machinery.secrets import KeyPair
+
+
+async def rotate(
+    authorities: Authorities,
+    tokens: Sequence[str],
+    planes: Sequence[Machine],
+    workers: Sequence[Machine],
+    timeout: float,
+    report: Report,
+    *,
+    leaving: Collection[str] = (),
+) -> None:
+    """Bring all machines to the newest CAs and bootstrap token, from wherever an earlier run left them. Raises Refused.
+
+    ``tokens`` are all that the cluster had, the new one last. A machine that waits for its first configuration is left
+    out: that has the new secrets. So is one of those that are ``leaving`` the cluster, by name, if it does not answer.
+    """
+    patience = Patience(timeout=timeout, report=report)
+    try:
+        async with AsyncExitStack() as stack:
+            machines = Reconfiguring(authorities.talos, leaving, patience)
+            await machines.connect(stack)
+            rotating = _Rotating(authorities, planes, workers, machines, patience)
+            if len(authorities.talos) > 1:
+                await rotating.rotate_talos_ca()
+            if len(authorities.kubernetes) > 1:
+                await rotating.rotate_kubernetes_ca()
+            if len(tokens) > 1:
+                await rotate_token(tokens, planes, workers, machines, patience)
+    except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
+        raise Refused(str(error)) from None
+
+
+class _Rotating:
+    """Owns the way of the CAs."""
+
+    def __init__(
+        self,
+        authorities: Authorities,
+        planes: Sequence[Machine],
+        workers: Sequence[Machine],
+        machines: Reconfiguring,
+        patience: Patience,
+    ) -> None:
+        self._authorities = authorities
+        self._planes = planes
+        self._workers = workers
+        self._machines = machines
+        self._patience = patience
+
+    async def rotate_talos_ca(self) -> None:
+        """Take the three steps; after each, every machine must accept clients of the new CA."""
+        pairs = self._authorities.talos
+        for step in Step:
+            for machine in self._running():
+                await self._machines.give(machine, *_change(step, Place.TALOS, pairs))
+            trusted = "\n".join(pair.crt for pair in pairs) if step is Step.ACCEPT else pairs[-1].crt
+            wanted = [(machine, [ANSWERS]) for machine in self._running()]
+            await wait(wanted, credentials(pairs[-1], trusted), patience=self._patience)
+
+    async def rotate_kubernetes_ca(self) -> None:
+        """Take the three steps; workers drop the old CA before the control planes do.
+
+        A kubelet keeps its client certificate as long as its own machine accepts the CA that signed it. An API server
+        that dropped the old CA first would reject every kubelet that has not dropped it yet.
+        """
+        pairs = self._authorities.kubernetes
+        restart = RollingRestart(self._planes, self._workers, self._machines, self._patience)
+        for step in (Step.ACCEPT, Step.ISSUE):
+            await restart.change_all(*_change(step, Place.KUBERNETES, pairs))
+        drop, context = _change(Step.DROP, Place.KUBERNETES, pairs), _administrator(pairs[-1]).context()
+        control_planes = self._machines.running(self._planes)
+        for worker in self._machines.running(self._workers):
+            await restart.change_worker(worker, *drop)
+            for control_plane in control_planes[-1:]:
+                await self._wait_for_heartbeat(worker, control_plane, context)
+        await restart.change_control_planes(*drop)
+        for machine in control_planes:
+            await self._wait_for_heartbeat(machine, machine, context)
+
+    def _running(self) -> list[Machine]:
+        return self._machines.running((*self._planes, *self._workers))
+
+    async def _wait_for_heartbeat(self, machine: Machine, control_plane: Machine, context: ssl.SSLContext) -> None:
+        """Wait until the kubelet that runs now has renewed its Lease, read with a client certificate of the new CA."""
+        fleet = self._machines.newest
+        hint = f"`talosctl -n {machine.address} logs kubelet` shows why; run `up` again to resume"
+        waiting_for = "a heartbeat of its kubelet with a certificate of the new CA"
+
+        async def poll() -> Unmet | None:
+            try:
+                kubelet = (await (await fleet.client(machine)).services()).get("kubelet")
+                node = await node_at(api, machine.address, machine.name)
+                if node is None or (kubelet and await last_heartbeat(api, node.name) > kubelet.started):
+                    return None
+            except (KubernetesError, TalosError) as error:
+                return Unmet(str(error), hint, waiting_for)
+            return Unmet("the kubelet has not renewed its Lease since it restarted", hint, waiting_for)
+
+        if machine in self._running():
+            async with KubernetesClient(fleet.kubernetes_url(control_plane), context) as api:
+                await until_met(machine, poll, self._patience)
+
+
+def _change(step: Step, place: Place, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
+    """Return what a step does to a configuration, and the message for it."""
+    return partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
+
+
+def _administrator(authority: KeyPair) -> Identity:
+    client = client_certificate(authority, "system:masters", "admin", LIFETIME)
+    return Identity(*(pem.encode() for pem in (authority.crt, client.crt, client.key)))

@@ -1,0 +1,6 @@
+"""Pure text work on the machine configuration: render the files of `patches/`, check what came out, name images."""
+
+from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.plan import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.schematic import DiskImage, Schematic, UnknownFormatError, disk_image, installer
+from talos_stacks.machineconfig.templates.context import NodeFacts

@@ -1,0 +1,33 @@
+"""Folders of patches that were left behind when a role, a zone or a node was renamed, also in the copy of a stack."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.layers import check_copies, check_names
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.load import load as load_yaml
+from talos_stacks.topology import Topology, TopologyError, load
+
+
+def strays(topology: Topology, project: Path) -> tuple[Finding, ...]:
+    """Return them for a stack that is looked at alone; nothing where another stack file cannot be read.
+
+    All stacks of a project have the same patches, so the others are read only where this one leaves a folder over.
+    """
+    patches = project / "patches"
+    if not any(check_names(patches, [topology])):
+        return ()
+    try:
+        others = [load(cluster) for cluster in _clusters(project)]
+    except (ConfigError, TopologyError, OSError, ValueError):
+        return ()
+    return (*check_names(patches, [topology, *others]), *check_copies(patches, topology, others))
+
+
+def _clusters(project: Path) -> Iterator[object]:
+    for path in sorted(project.glob("Pulumi.*.yaml")):
+        for document in load_yaml(path.read_text(encoding="utf-8")):
+            config = document.get("config") if isinstance(document, dict) else None
+            if isinstance(config, dict):
+                yield from (value for key, value in config.items() if key.endswith(":cluster"))

@@ -1,0 +1,10 @@
+"""What Talos's machinery does: generate, patch, read and validate configurations, make a cluster's secrets."""
+
+from talos_stacks.machinery.clients import kubeconfig, kubeconfig_of, talosconfig
+from talos_stacks.machinery.configuration import Configuration, parse_configuration
+from talos_stacks.machinery.contract import Contract, contract_of
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.generate import GenerateArgs, check_cluster_endpoint, generate_configuration, read_patches
+from talos_stacks.machinery.pki import client_certificate, generate_secrets
+from talos_stacks.machinery.secrets import Bundle, KeyPair, read_secrets_yaml
+from talos_stacks.machinery.validate import validate

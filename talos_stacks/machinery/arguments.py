@@ -1,0 +1,42 @@
+"""Arguments that Talos sets itself: with another value, the component that gets it does not start."""
+
+from talos_stacks.machinery.structure import Release
+
+_KUBECONFIGS = frozenset({"authentication-kubeconfig", "authorization-kubeconfig"})
+OWN = {
+    "apiServer": frozenset(
+        (
+            *("authorization-config", "client-ca-file", "encryption-provider-config", "etcd-cafile"),
+            *("etcd-certfile", "etcd-keyfile", "etcd-servers", "kubelet-client-certificate"),
+            *("kubelet-client-key", "proxy-client-cert-file", "proxy-client-key-file"),
+            *("requestheader-client-ca-file", "service-account-key-file", "service-account-signing-key-file"),
+            *("tls-cert-file", "tls-min-version", "tls-private-key-file"),
+        )
+    ),
+    "controllerManager": _KUBECONFIGS
+    | {"cluster-signing-cert-file", "cluster-signing-key-file", "root-ca-file", "service-account-private-key-file"},
+    "scheduler": _KUBECONFIGS | {"config", "kubeconfig"},
+    "etcd": frozenset(
+        (
+            *("auto-tls", "cert-file", "client-cert-auth", "data-dir", "experimental-compact-hash-check-enabled"),
+            *("experimental-initial-corrupt-check", "experimental-watch-progress-notify-interval", "key-file"),
+            *("listen-client-urls", "listen-peer-urls", "name", "peer-auto-tls", "peer-cert-file"),
+            *("peer-client-cert-auth", "peer-key-file", "peer-trusted-ca-file", "trusted-ca-file"),
+            *("feature-gates", "listen-client-http-urls", "tls-min-version", "watch-progress-notify-interval"),
+        )
+    ),
+    "kubelet": frozenset(
+        ("bootstrap-kubeconfig", "cert-dir", "config", "container-runtime", "container-runtime-endpoint", "kubeconfig")
+    ),
+}
+"""Of each component, those of Talos 1.10 to 1.14 (its MergeDenied and deny lists)."""
+_NEWER: Release = (1, 14, 0)
+_SINCE_THEN = {
+    "apiServer": {"tls-min-version"},
+    "etcd": {"feature-gates", "listen-client-http-urls", "tls-min-version", "watch-progress-notify-interval"},
+}
+
+
+def own_arguments(component: str, release: Release) -> frozenset[str]:
+    """Return those of a component in one release."""
+    return OWN[component] - (_SINCE_THEN.get(component, set()) if release < _NEWER else set())

@@ -1,0 +1,119 @@
+"""The base documents of a machine configuration, before any patch.
+
+Up to contract 1.13 nearly all of it is in the v1alpha1 document, from 1.14 on in documents of their own.
+"""
+
+from typing import Any
+
+from talos_stacks.machinery.base_in_documents import (
+    AUDIT_POLICY,
+    POD_SECURITY,
+    image,
+    of_control_plane,
+    of_machine,
+    of_node,
+)
+from talos_stacks.machinery.contract import Contract
+from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, document
+from talos_stacks.machinery.secrets import Bundle, KeyPair, encoded
+from talos_stacks.machinery.structure import V1ALPHA1
+from talos_stacks.machinery.urls import go_url
+
+INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
+_DISK = "/dev/sda"
+
+
+def base_documents(
+    machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle, contract: Contract
+) -> list[Document]:
+    """Return the documents of a machine type; `kubernetes` is a version without `v`, or empty for no images."""
+    controlplane = machine_type == "controlplane"
+    if contract.after(13):
+        machine = {**_identity(machine_type, bundle), "features": {"diskQuotaSupport": True}}
+        cluster = {"token": bundle.bootstrap_token, **({"etcd": {"ca": _pair(bundle.etcd)}} if controlplane else {})}
+        return [
+            _main(machine, cluster),
+            *of_machine(INSTALLER, _DISK, bundle),
+            *of_node(machine_type, cluster_name, endpoint, kubernetes, bundle),
+            *(of_control_plane(endpoint, kubernetes, bundle) if controlplane else ()),
+        ]
+    machine = _machine(machine_type, kubernetes, bundle, contract)
+    cluster = _cluster(cluster_name, endpoint, bundle)
+    if controlplane:
+        machine["nodeLabels"] = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
+        cluster |= _control_plane(endpoint, kubernetes, bundle, contract)
+    return [_main(machine, cluster), *([document("HostnameConfig", auto="stable")] if contract.after(11) else ())]
+
+
+def _main(machine: dict[str, Any], cluster: dict[str, Any]) -> Document:
+    values = {"version": V1ALPHA1_KIND, "debug": False, "persist": True, "machine": machine, "cluster": cluster}
+    return Document(V1ALPHA1_KIND, V1ALPHA1, values)
+
+
+def _identity(machine_type: str, bundle: Bundle) -> dict[str, Any]:
+    ca = _pair(bundle.os, with_key=machine_type == "controlplane")
+    return {"type": machine_type, "token": bundle.trustd_token, "ca": ca}
+
+
+def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contract) -> dict[str, Any]:
+    features: dict[str, Any] = {
+        "diskQuotaSupport": True,
+        "kubePrism": {"enabled": True, "port": 7445},
+        "hostDNS": {"enabled": True, "forwardKubeDNSToHost": True},
+    }
+    install: dict[str, Any] = {"disk": _DISK, "image": INSTALLER, "wipe": False}
+    if contract.after(11):
+        install["grubUseUKICmdline"] = True
+    else:
+        features |= {"rbac": True, "stableHostname": True, "apidCheckExtKeyUsage": True}
+    return {
+        **_identity(machine_type, bundle),
+        "kubelet": {
+            **image("ghcr.io/siderolabs/kubelet", kubernetes),
+            "defaultRuntimeSeccompProfileEnabled": True,
+            "disableManifestsDirectory": True,
+        },
+        "install": install,
+        "features": features,
+        **({} if contract.after(12) else {"network": {}}),
+    }
+
+
+def _cluster(cluster_name: str, endpoint: str, bundle: Bundle) -> dict[str, Any]:
+    return {
+        "id": bundle.cluster_id,
+        "secret": bundle.cluster_secret,
+        "controlPlane": {"endpoint": go_url(endpoint).text},
+        "clusterName": cluster_name,
+        "network": {"dnsDomain": "cluster.local", "podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]},
+        "token": bundle.bootstrap_token,
+        "ca": _pair(bundle.k8s, with_key=False),
+        "discovery": {"enabled": True, "registries": {"kubernetes": {"disabled": True}}},
+    }
+
+
+def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Contract) -> dict[str, Any]:
+    api_server: dict[str, Any] = {
+        **image("registry.k8s.io/kube-apiserver", kubernetes),
+        "admissionControl": [{"name": "PodSecurity", "configuration": POD_SECURITY}],
+        "auditPolicy": AUDIT_POLICY,
+    }
+    if not contract.after(11):
+        api_server |= {"certSANs": [go_url(endpoint).hostname], "disablePodSecurityPolicy": True}
+    secretbox = bundle.secretbox_encryption_secret
+    return {
+        **({"secretboxEncryptionSecret": secretbox} if secretbox else {}),
+        "ca": _pair(bundle.k8s),
+        "aggregatorCA": _pair(bundle.k8s_aggregator),
+        "serviceAccount": {"key": encoded(bundle.k8s_service_account.key)},
+        "apiServer": api_server,
+        "controllerManager": image("registry.k8s.io/kube-controller-manager", kubernetes),
+        "proxy": image("registry.k8s.io/kube-proxy", kubernetes),
+        "scheduler": image("registry.k8s.io/kube-scheduler", kubernetes),
+        "etcd": {"ca": _pair(bundle.etcd)},
+    }
+
+
+def _pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
+    crt = {"crt": encoded(pair.crt)}
+    return crt | {"key": encoded(pair.key)} if with_key else crt

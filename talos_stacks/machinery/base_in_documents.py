@@ -1,0 +1,98 @@
+"""The base documents of a machine configuration from contract 1.14 on, where each subject has a document of its own."""
+
+from typing import Any
+
+from talos_stacks.machinery.documents import Document, document
+from talos_stacks.machinery.encryption import ENCRYPTION, config_of, providers_of
+from talos_stacks.machinery.secrets import Bundle, KeyPair
+from talos_stacks.machinery.urls import go_url
+
+POD_SECURITY = {
+    "apiVersion": "pod-security.admission.config.k8s.io/v1alpha1",
+    "kind": "PodSecurityConfiguration",
+    "defaults": {
+        "enforce": "baseline",
+        "enforce-version": "latest",
+        "audit": "restricted",
+        "audit-version": "latest",
+        "warn": "restricted",
+        "warn-version": "latest",
+    },
+    "exemptions": {"usernames": [], "runtimeClasses": [], "namespaces": ["kube-system"]},
+}
+AUDIT_POLICY = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "Metadata"}]}
+
+_ROLE = "node-role.kubernetes.io/control-plane"
+ANONYMOUS = {"enabled": True, "conditions": [{"path": path} for path in ("/livez", "/readyz", "/healthz")]}
+"""Whom Talos lets in without a name: those who ask for the API server's health."""
+_COMPONENTS = ("apiserver", "controller-manager", "scheduler", "proxy")
+
+
+def of_machine(installer: str, disk: str, bundle: Bundle) -> list[Document]:
+    """Return what has nothing to do with Kubernetes."""
+    selector = {"match": f'disk.dev_path == "{disk}"'}
+    return [
+        document("DiscoveryServiceConfig", name="default", endpoint="https://discovery.talos.dev/"),
+        document("DiscoveryIdentityConfig", clusterID=bundle.cluster_id, clusterSecret=bundle.cluster_secret),
+        document(
+            "UnattendedInstallConfig",
+            installer={"image": installer},
+            provisioning={"diskSelector": selector, "wipe": False},
+        ),
+        document("ResolverConfig", hostDNS={"enabled": True, "forwardKubeDNSToHost": True}),
+        document("VolumeConfig", name="EPHEMERAL", mount={"secure": True}),
+        document("FilesystemTrimConfig", interval="168h0m0s"),
+        document("SecurityProfileConfig", workloadIsolation=True),
+        document("HostnameConfig", auto="stable"),
+    ]
+
+
+def of_node(machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
+    """Return what a kubelet needs; the arguments are those of `base_documents`."""
+    node: dict[str, Any] = {}
+    authority: dict[str, Any] = {"acceptedCAs": [bundle.k8s.crt]}
+    if machine_type == "controlplane":
+        labels = {_ROLE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
+        node = {"labels": labels, "taints": {_ROLE: "NoSchedule"}}
+        authority = {"issuingCA": _pair(bundle.k8s)}
+    subnets = {"podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]}
+    kubelet = image("ghcr.io/siderolabs/kubelet", kubernetes)
+    return [
+        document("KubeClusterConfig", clusterName=cluster_name, endpoint=go_url(endpoint).text),
+        document("KubeNodeConfig", **node),
+        document("KubeletConfig", **kubelet, defaultRuntimeSeccompProfileEnabled=True),
+        document("KubeNetworkConfig", dnsDomain="cluster.local", **subnets),
+        document("KubeAPIServerCAConfig", **authority),
+        document("KubePrismConfig", port=7445),
+    ]
+
+
+def of_control_plane(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
+    """Return what the API server and those beside it need."""
+    issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": go_url(endpoint).text}
+    images = {name: image(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
+    return [
+        document("KubeAggregatorCAConfig", issuingCA=_pair(bundle.k8s_aggregator)),
+        document("KubeAdmissionControlConfig", name="PodSecurity", configuration=POD_SECURITY),
+        document("KubeAuditPolicyConfig", configuration=AUDIT_POLICY),
+        document("KubeAuthenticationConfig", configuration={"anonymous": ANONYMOUS, "jwt": []}),
+        document("KubeAuthorizerConfig", name="node", type="Node"),
+        document("KubeAuthorizerConfig", name="rbac", type="RBAC"),
+        document(ENCRYPTION, config=config_of(providers_of(bundle))),
+        document("KubeServiceAccountConfig", issuer=issuer),
+        document("KubeAPIServerConfig", **images["apiserver"]),
+        document("KubeControllerManagerConfig", **images["controller-manager"]),
+        document("KubeSchedulerConfig", **images["scheduler"]),
+        document("KubeProxyConfig", **images["proxy"]),
+        document("KubeFlannelCNIConfig", backendType="vxlan", backendPort=4789),
+        document("KubeCoreDNSConfig", enabled=True),
+    ]
+
+
+def image(name: str, kubernetes: str) -> dict[str, str]:
+    """Return the image of a part of Kubernetes, or nothing without a version."""
+    return {"image": f"{name}:v{kubernetes}"} if kubernetes else {}
+
+
+def _pair(pair: KeyPair) -> dict[str, str]:
+    return {"cert": pair.crt, "key": pair.key}

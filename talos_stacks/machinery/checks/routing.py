@@ -1,0 +1,64 @@
+"""Checks of the documents about BGP."""
+
+from collections.abc import Callable, Sequence
+from ipaddress import ip_network
+from itertools import chain, combinations
+
+from talos_stacks.machinery.checks.problems import Problems, Values, check_not_negative
+
+
+def bgp(values: Values, problems: Problems) -> None:
+    """Check a BGPInstanceConfig."""
+    for key in ("name", "localASN"):
+        if not values.get(key):
+            problems.error(key, "is missing")
+    if ":" in values.get("routerID", ""):
+        problems.error("routerID", "must be an IPv4 address")
+    neighbors = values.get("neighbors", ())
+    if not neighbors:
+        problems.warn("neighbors", "is empty")
+    ends = [neighbor.get("address") or neighbor.get("link", "") for neighbor in neighbors]
+    for index, neighbor in enumerate(neighbors):
+        found = problems.under(f"neighbors[{index}]")
+        if bool(neighbor.get("address")) == bool(neighbor.get("link")):
+            found.error("", "it needs either address or link")
+        elif ends[index] in ends[:index]:
+            found.error("", "stands twice", value=ends[index])
+        check_not_negative(neighbor, found, "holdTime")
+        _detection(neighbor.get("bfd"), bool(values.get("vrf")), found)
+    _imports(values.get("importRoutes", ()), values.get("name", ""), problems)
+
+
+def _detection(bfd: Values | None, in_vrf: bool, problems: Problems) -> None:
+    if bfd is None:
+        return
+    if in_vrf:
+        problems.error("bfd", "cannot be used in a VRF")
+    check_not_negative(bfd, problems.under("bfd"), "transmitInterval", "receiveInterval")
+
+
+def _imports(routes: Sequence[Values], name: str, problems: Problems) -> None:
+    sources = [route.get("bgpInstance", "") for route in routes]
+    for index, route in enumerate(routes):
+        if sources[index] in ("", name, *sources[:index]):
+            problems.error(f"importRoutes[{index}].bgpInstance", "must be another instance, each once")
+        if not route.get("prefixes"):
+            problems.error(f"importRoutes[{index}].prefixes", "is empty")
+    prefixes = list(chain.from_iterable(route.get("prefixes", ()) for route in routes))
+    for prefix in prefixes:
+        if not _is_subnet(prefix):
+            problems.error("importRoutes:", "is no subnet: the bits behind its length must be 0", value=prefix)
+    for one, other in combinations(filter(_is_subnet, prefixes), 2):
+        left, right = ip_network(one), ip_network(other)
+        if left.version == right.version and left.overlaps(right):
+            problems.error("importRoutes:", f"overlaps {one}", value=other)
+
+
+def _is_subnet(prefix: str) -> bool:
+    try:
+        return bool(ip_network(prefix))
+    except ValueError:
+        return False
+
+
+CHECKS: dict[str, Callable[[Values, Problems], None]] = {"BGPInstanceConfig": bgp}

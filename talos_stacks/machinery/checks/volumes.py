@@ -1,0 +1,194 @@
+"""Checks of the documents about volumes and of the expressions that select disks."""
+
+import re
+from collections.abc import Callable
+
+from talos_stacks.machinery.cel.checker import DISK, VOLUME
+from talos_stacks.machinery.checks.machine import check_keys
+from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_match, check_not_negative
+from talos_stacks.machinery.go_formats import bytes_of
+from talos_stacks.machinery.structure import Release
+from talos_stacks.machinery.values import get
+
+_LABEL_LENGTH = 36
+_PREFIX_LENGTH = 2
+_SYSTEM_VOLUMES = ("STATE", "EPHEMERAL", "IMAGECACHE")
+# Directories of EPHEMERAL, which can have partitions of their own from this release on. It looks at mounts closely too.
+_MOVABLE_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
+_MOVABLE: Release = (1, 14, 0)
+_FILESYSTEMS = ("none", "xfs", "ext4", "btrfs")
+_SCRUB_MINIMUM = 10
+
+
+def _name(values: Values, problems: Problems, limited: bool = True) -> None:
+    name = values.get("name", "")
+    if not name:
+        problems.error("name", "is missing")
+    if limited and len(name) > _LABEL_LENGTH - _PREFIX_LENGTH:
+        problems.error("name", f"must have at most {_LABEL_LENGTH - _PREFIX_LENGTH} characters")
+    if not re.fullmatch("[A-Za-z0-9-]*", name):
+        problems.error("name", "may hold letters, digits and hyphens only")
+
+
+def size_of(text: str) -> int:
+    """Return the bytes of a size without its sign, 0 for none."""
+    return bytes_of(text.removeprefix("-")) if text else 0
+
+
+def _provisioning(values: Values, problems: Problems, needed: bool = True, sizes: bool = True) -> None:
+    spec = values.get("provisioning") or {}
+    match = get(spec, "diskSelector", "match")
+    if match or needed:
+        check_match(match, "provisioning.diskSelector.match", DISK, problems)
+    low, high = spec.get("minSize", ""), spec.get("maxSize", "")
+    if not sizes:
+        if low or high or "grow" in spec:
+            problems.error("provisioning:", "minSize, maxSize and grow mean nothing for a whole disk")
+        return
+    if low and high and "%" not in high and not high.startswith("-"):
+        if size_of(low) > size_of(high):
+            problems.error("provisioning.minSize", "is greater than maxSize")
+    elif needed and not low and not high:
+        problems.error("provisioning.minSize", "or maxSize is missing: say how large")
+    if low.startswith("-"):
+        problems.error("provisioning.minSize", "must not be negative")
+
+
+def _is_encrypted(spec: Values) -> bool:
+    return bool(spec.get("provider", "none") != "none" or spec.get("keys"))
+
+
+def _encryption(values: Values, problems: Problems) -> None:
+    spec = values.get("encryption") or {}
+    if not _is_encrypted(spec):
+        return
+    if spec.get("provider") != "luks2":
+        problems.error("encryption.provider", "must be luks2")
+    check_keys(spec.get("keys", []), problems.under("encryption"))
+    for key in spec.get("keys", ()):
+        options = (key.get("tpm") or {}).get("options") or {}
+        for pcr in options.get("pcrs", ()):
+            if not 0 <= pcr <= 23:
+                problems.error("encryption:", f"the TPM has no PCR {pcr}")
+
+
+def _filesystem(values: Values, problems: Problems) -> None:
+    spec = values.get("filesystem") or {}
+    kind = spec.get("type", "none")
+    if kind not in _FILESYSTEMS:
+        problems.error("filesystem.type", f"{kind} is not supported")
+    elif kind not in ("none", "xfs"):
+        for key in ("projectQuotaSupport", "xfs"):
+            if spec.get(key) not in (None, False):
+                problems.error(f"filesystem.{key}", "is for xfs only")
+
+
+def trim(values: Values, problems: Problems) -> None:
+    """Check a FilesystemTrimConfig, or what a volume says of it."""
+    check_not_negative(values, problems, "interval")
+
+
+def scrub(values: Values, problems: Problems) -> None:
+    """Check a FilesystemScrubConfig, or what a volume says of it."""
+    check_at_least(values, problems, "interval", _SCRUB_MINIMUM)
+
+
+def _upkeep(values: Values, problems: Problems) -> None:
+    trim(values.get("trim") or {}, problems.under("trim"))
+    scrub(values.get("scrub") or {}, problems.under("scrub"))
+
+
+def user_volume(values: Values, problems: Problems) -> None:
+    """Check a UserVolumeConfig."""
+    _name(values, problems)
+    kind = values.get("volumeType", "partition")
+    if kind == "directory":
+        _directory(values, problems)
+    elif kind in ("disk", "partition"):
+        _provisioning(values, problems, sizes=kind == "partition")
+        _filesystem(values, problems)
+        _encryption(values, problems)
+    else:
+        problems.error("volumeType", f"{kind} is not supported")
+    _upkeep(values, problems)
+
+
+def _directory(values: Values, problems: Problems) -> None:
+    mount = values.get("mount") or {}
+    said = {
+        "provisioning": values.get("provisioning"),
+        "encryption": _is_encrypted(values.get("encryption") or {}),
+        "filesystem": values.get("filesystem"),
+        "mount": "disableAccessTime" in mount if problems.release >= _MOVABLE else mount,
+    }
+    for part, is_said in said.items():
+        if is_said:
+            problems.error(part, "means nothing for a directory")
+
+
+def whole_volume(values: Values, problems: Problems) -> None:
+    """Check a RawVolumeConfig or a SwapVolumeConfig."""
+    _name(values, problems)
+    _provisioning(values, problems)
+    _encryption(values, problems)
+
+
+def system_volume(values: Values, problems: Problems) -> None:
+    """Check a VolumeConfig."""
+    name = values.get("name", "")
+    known = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if problems.release >= _MOVABLE else ())
+    if name not in known:
+        problems.error("name", f"must be one of {', '.join(known)}")
+        return
+    if name == "STATE":
+        if values.get("provisioning"):
+            problems.error("provisioning", "cannot be set for STATE")
+        if any(key.get("lockToState") for key in (values.get("encryption") or {}).get("keys", ())):
+            problems.error("encryption:", "STATE cannot lock a key to itself")
+    if problems.release >= _MOVABLE and values.get("mount"):
+        if name in ("STATE", "IMAGECACHE"):
+            problems.error("mount", f"cannot be set for {name}")
+        elif name in _MOVABLE_VOLUMES and not values.get("provisioning"):
+            problems.error("mount", f"needs provisioning: {name} is a directory otherwise")
+    if name == "IMAGECACHE" and values.get("filesystem"):
+        problems.error("filesystem", "cannot be set for IMAGECACHE")
+    _provisioning(values, problems, needed=False)
+    _encryption(values, problems)
+    _upkeep(values, problems)
+
+
+def existing_volume(values: Values, problems: Problems) -> None:
+    """Check an ExistingVolumeConfig."""
+    _name(values, problems, limited=False)
+    match = get(values, "discovery", "volumeSelector", "match")
+    check_match(match, "discovery.volumeSelector.match", VOLUME, problems)
+    _upkeep(values, problems)
+
+
+def external_volume(values: Values, problems: Problems) -> None:
+    """Check an ExternalVolumeConfig."""
+    _name(values, problems)
+    kind = values.get("filesystemType", "none")
+    if kind != "virtiofs":
+        problems.error("filesystemType", f"{kind} is not supported")
+    elif not ((values.get("mount") or {}).get("virtiofs") or {}).get("tag"):
+        problems.error("mount.virtiofs.tag", "is missing")
+
+
+def zswap(values: Values, problems: Problems) -> None:
+    """Check a ZswapConfig."""
+    if not 0 <= values.get("maxPoolPercent", 0) <= 100:
+        problems.error("maxPoolPercent", "must be from 0 to 100")
+
+
+CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+    "VolumeConfig": system_volume,
+    "UserVolumeConfig": user_volume,
+    "RawVolumeConfig": whole_volume,
+    "SwapVolumeConfig": whole_volume,
+    "ExistingVolumeConfig": existing_volume,
+    "ExternalVolumeConfig": external_volume,
+    "ZswapConfig": zswap,
+    "FilesystemTrimConfig": trim,
+    "FilesystemScrubConfig": scrub,
+}

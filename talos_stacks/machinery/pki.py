@@ -1,0 +1,162 @@
+"""Making a cluster's secrets: CAs, keys and tokens of the kinds that Talos makes, and client certificates from them."""
+
+import base64
+import secrets
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from cryptography.hazmat.primitives.serialization import Encoding
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from talos_stacks.machinery.contract import contract_of
+from talos_stacks.machinery.pem import PrivateKey, read_key, write_key
+from talos_stacks.machinery.secrets import Bundle, KeyPair
+
+SERVER, CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
+CA_LIFETIME = timedelta(hours=87600)
+CLIENT_LIFETIME = timedelta(hours=8760)
+_LETTERS = "0123456789abcdefghijklmnopqrstuvwxyz"
+_RSA_BITS = 4096
+
+
+def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) -> Bundle:
+    """Return fresh secrets for a contract. The RSA key of the service account takes up to a few seconds."""
+    moment = now or datetime.now(UTC)
+    old = not contract_of(talos_version).after(6)
+    service_account: PrivateKey = (
+        ec.generate_private_key(ec.SECP256R1()) if old else rsa.generate_private_key(65537, _RSA_BITS)
+    )
+    return Bundle(
+        cluster_id=base64.urlsafe_b64encode(secrets.token_bytes(32)).decode(),
+        cluster_secret=base64.b64encode(secrets.token_bytes(32)).decode(),
+        bootstrap_token=new_token(),
+        trustd_token=new_token(),
+        secretbox_encryption_secret=base64.b64encode(secrets.token_bytes(32)).decode(),
+        etcd=new_authority(ec.generate_private_key(ec.SECP256R1()), moment, organization="etcd"),
+        k8s=kubernetes_authority(moment),
+        k8s_aggregator=new_authority(ec.generate_private_key(ec.SECP256R1()), moment),
+        k8s_service_account=KeyPair("", write_key(service_account)),
+        os=talos_authority(moment),
+    )
+
+
+def talos_authority(now: datetime) -> KeyPair:
+    """Return a new CA of the machines' own certificates."""
+    return new_authority(ed25519.Ed25519PrivateKey.generate(), now, organization="talos")
+
+
+def kubernetes_authority(now: datetime) -> KeyPair:
+    """Return a new CA of Kubernetes."""
+    return new_authority(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
+
+
+def new_token() -> str:
+    """Return a token of the form that bootstrap tokens have."""
+    first, second = ("".join(secrets.choice(_LETTERS) for _ in range(length)) for length in (6, 16))
+    return f"{first}.{second}"
+
+
+def named(organization: str = "", common_name: str = "") -> x509.Name:
+    """Return whose a certificate is."""
+    parts = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, common_name))
+    return x509.Name([x509.NameAttribute(oid, value) for oid, value in parts if value])
+
+
+def new_authority(key: PrivateKey, now: datetime, organization: str = "") -> KeyPair:
+    """Make a CA. Talos gives the aggregator's no name at all."""
+    name = named(organization)
+    builder = _builder(key, name, name, now, CA_LIFETIME)
+    builder = builder.add_extension(_usage(signs_certificates=True), critical=True)
+    builder = builder.add_extension(x509.ExtendedKeyUsage([SERVER, CLIENT]), critical=False)
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+    builder = builder.add_extension(x509.SubjectKeyIdentifier(secrets.token_bytes(20)), critical=False)
+    return KeyPair(_signed(builder, key), write_key(key))
+
+
+def client_certificate(
+    ca: KeyPair,
+    organization: str = "os:admin",
+    common_name: str = "",
+    lifetime: timedelta = CLIENT_LIFETIME,
+    now: datetime | None = None,
+) -> KeyPair:
+    """Return a client certificate signed by a CA, with a key of the CA's type; raise ValueError for no CA."""
+    whose, key = named(organization, common_name), _same_kind(read_key(ca.key))
+    return issue(ca, key, whose, [CLIENT], now=now or datetime.now(UTC), lifetime=lifetime)
+
+
+def issue(
+    ca: KeyPair,
+    key: PrivateKey,
+    whose: x509.Name,
+    usages: Sequence[x509.ObjectIdentifier],
+    *,
+    now: datetime,
+    lifetime: timedelta,
+    hosts: Iterable[str] = (),
+) -> KeyPair:
+    """Return a certificate of a key, for ``hosts`` if it is a server's; raise ValueError for no CA."""
+    ca_key, issuer = read_key(ca.key), x509.load_pem_x509_certificate(ca.crt.encode())
+    builder = _builder(key, whose, issuer.subject, now, lifetime)
+    builder = builder.add_extension(_usage(signs_certificates=False), critical=True)
+    builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
+    if names := [_host(host) for host in hosts]:
+        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+    with suppress(x509.ExtensionNotFound):  # a CA that kubeadm made years ago has no identifier
+        identifier = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+        authority = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
+        builder = builder.add_extension(authority, critical=False)
+    return KeyPair(_signed(builder, ca_key), write_key(key))
+
+
+def _host(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
+
+
+def _same_kind(key: PrivateKey) -> PrivateKey:
+    if isinstance(key, ed25519.Ed25519PrivateKey):
+        return ed25519.Ed25519PrivateKey.generate()
+    if isinstance(key, rsa.RSAPrivateKey):
+        return rsa.generate_private_key(65537, _RSA_BITS)
+    return ec.generate_private_key(ec.SECP256R1())
+
+
+def _builder(
+    key: PrivateKey, subject: x509.Name, issuer: x509.Name, now: datetime, lifetime: timedelta
+) -> x509.CertificateBuilder:
+    return (
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .issuer_name(issuer)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(now)
+        .not_valid_after(now + lifetime)
+    )
+
+
+def _usage(signs_certificates: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
+        digital_signature=True,
+        key_cert_sign=signs_certificates,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        crl_sign=False,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def _signed(builder: x509.CertificateBuilder, key: PrivateKey) -> str:
+    algorithm = None if isinstance(key, ed25519.Ed25519PrivateKey) else hashes.SHA256()
+    return builder.sign(key, algorithm).public_bytes(Encoding.PEM).decode()

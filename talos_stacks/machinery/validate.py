@@ -1,0 +1,111 @@
+"""Validating a configuration as a machine does before it takes it, with every problem found at once."""
+
+import re
+from collections.abc import Iterator
+
+from talos_stacks.machinery.checks import (
+    containers,
+    host,
+    kubernetes,
+    links,
+    network,
+    routing,
+    storage,
+    system,
+    trust,
+    volumes,
+)
+from talos_stacks.machinery.checks.cluster import check_cluster, check_cni
+from talos_stacks.machinery.checks.conflicts import check_conflicts
+from talos_stacks.machinery.checks.devices import check_kubespan, check_network
+from talos_stacks.machinery.checks.machine import check_machine, machine_type
+from talos_stacks.machinery.checks.problems import Problems
+from talos_stacks.machinery.checks.whole import check_whole
+from talos_stacks.machinery.configuration import Configuration
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.values import get
+
+_SUBJECTS = (volumes, storage, network, links, routing, system, host, containers, kubernetes, trust)
+_CHECKS = {kind: check for subject in _SUBJECTS for kind, check in subject.CHECKS.items()}
+# The Kubernetes minor releases that a Talos minor release runs.
+KUBERNETES = {10: (28, 33), 11: (29, 34), 12: (30, 35), 13: (31, 36), 14: (32, 37)}
+_WITH_IMAGES = (
+    "KubeAPIServerConfig",
+    "KubeControllerManagerConfig",
+    "KubeProxyConfig",
+    "KubeSchedulerConfig",
+    "KubeletConfig",
+)
+
+
+def validate(configuration: Configuration, mode: str = "metal", *, at_runtime: bool = False) -> tuple[Problem, ...]:
+    """Return the warnings of a configuration; raise ConfigError with everything that the machine refuses.
+
+    `mode` is `metal` (something is installed), `cloud` or `container`. `at_runtime` adds what only a running machine
+    can tell, from Talos 1.12 on: whether its release runs the Kubernetes release of the images.
+    """
+    problems = Problems(configuration.release)
+    if configuration.complete:
+        _check_v1alpha1(configuration, mode, problems)
+    for document in configuration.documents:
+        if check := _CHECKS.get(document.kind):
+            check(document.values, problems.of(document.title))
+    if configuration.complete:
+        for document in configuration.documents:
+            check_conflicts(document.kind, document.values, configuration.v1alpha1, problems.under(document.title, ()))
+    if configuration.release >= (1, 14, 0):
+        check_whole(configuration, mode, problems)
+    if at_runtime and configuration.release >= (1, 12, 0):
+        _check_images(configuration, problems)
+    if problems.errors:
+        raise ConfigError(*problems.errors)
+    return tuple(problems.warnings)
+
+
+def _check_v1alpha1(configuration: Configuration, mode: str, problems: Problems) -> None:
+    machine, cluster = (configuration.v1alpha1.get(part) for part in ("machine", "cluster"))
+    if machine is None:
+        problems.error("machine", "is missing")
+        return
+    kind = machine_type(machine)
+    control_plane = kind in ("init", "controlplane")
+    check_cluster(cluster, control_plane, problems)
+    check_machine(machine, mode, configuration.release, problems)
+    dns = get(machine, "features", "hostDNS") or {}
+    needs_dns = mode == "container" and configuration.release < (1, 14, 0)
+    if needs_dns and not (dns.get("enabled") and dns.get("forwardKubeDNSToHost")):
+        problems.error("machine.features.hostDNS.enabled", "and forwardKubeDNSToHost are needed in a container")
+    if control_plane:
+        check_cni(cluster or {}, problems)
+    check_network(machine.get("network") or {}, kind == "worker", problems)
+    check_kubespan(machine, cluster or {}, problems)
+    if configuration.v1alpha1.get("persist") is False:
+        problems.error("persist", "must be true")
+
+
+def _images(configuration: Configuration, problems: Problems) -> Iterator[tuple[Problems, str, str]]:
+    """Return the images of Kubernetes that a configuration names, each with its place."""
+    components = ("apiServer", "controllerManager", "scheduler") if configuration.machine_type == "controlplane" else ()
+    for part, name in (("machine", "kubelet"), *(("cluster", name) for name in components)):
+        yield problems, f"{part}.{name}.image", get(configuration.v1alpha1, part, name, "image") or ""
+    for document in configuration.documents:
+        if document.kind in _WITH_IMAGES and document.values.get("enabled") is not False:
+            yield problems.of(document.title), "image", document.values.get("image", "")
+
+
+def _check_images(configuration: Configuration, problems: Problems) -> None:
+    for mine, where, image in _images(configuration, problems):
+        if image:
+            _check_image(where, image, mine)
+
+
+def _check_image(where: str, image: str, problems: Problems) -> None:
+    match = re.search(r":v([0-9]+)\.([0-9]+)(?:\.[0-9]+)?[^:]*$", image.partition("@")[0])
+    if match is None:
+        problems.error(f"{where}:", f"no Kubernetes version can be read from {image}")
+        return
+    talos = f"{problems.release[0]}.{problems.release[1]}"
+    low, high = KUBERNETES.get(problems.release[1], (0, 999))
+    if not (match[1] == "1" and low <= int(match[2]) <= high):
+        problems.error(f"{where}:", f"Talos {talos} runs Kubernetes 1.{low} to 1.{high}, not {match[1]}.{match[2]}")

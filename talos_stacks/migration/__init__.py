@@ -1,0 +1,1 @@
+"""Migrate a kubeadm cluster to Talos, or import a Talos cluster."""

@@ -1,0 +1,8 @@
+"""A cluster that runs and is managed otherwise, as a stack: docs/importing.md."""
+
+from talos_stacks.migration.talos.derive_patches import DISKS
+from talos_stacks.migration.talos.files import Said, machine_each, machines_in
+from talos_stacks.migration.talos.images import images_in
+from talos_stacks.migration.talos.machine import Machine, Virtual, node_name
+from talos_stacks.migration.talos.normalize import meant
+from talos_stacks.migration.talos.run import Adopted, adopt

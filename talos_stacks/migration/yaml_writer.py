@@ -1,0 +1,100 @@
+"""Writes values as the YAML of this project's files: two spaces, comments above what they are about."""
+
+import json
+import re
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.machinery.yaml.emit import scalar
+from talos_stacks.topology.schema import CLUSTER_KEY
+
+_WIDTH = 116
+_TEMPLATE = re.compile(r"\{[{%#]")
+_SHORT = re.compile(r"[^,\[\]{}\n#]*")
+
+
+@dataclass(frozen=True)
+class Noted:
+    """A value with comments above it."""
+
+    value: Any
+    notes: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Blank:
+    """A value that only a person can say. It is written as nothing, which `check` refuses."""
+
+    what: str
+    stand_in: Any = None
+    """What is taken in its place, to look at the rest."""
+
+
+@dataclass(frozen=True)
+class Secret:
+    """A secret of the stack, which a template asks for."""
+
+    name: str
+
+
+def block(values: Mapping[str, Any], indent: str = "") -> Iterator[str]:
+    """Yield the lines of a map."""
+    for key, value in values.items():
+        if isinstance(value, Noted):
+            yield from comment(" ".join(value.notes), indent)
+            value = value.value
+        yield from _entry(f"{indent}{scalar(key, '')}:", value, indent)
+
+
+def stack_file(about: Iterable[str], cluster: Mapping[str, Any]) -> str:
+    """Return the text of a stack file; ``about`` are comments above it."""
+    head = [
+        "# yaml-language-server: $schema=docs/stack.schema.json",
+        *(line for text in about for line in comment(text)),
+    ]
+    return "\n".join([*head, *block({"config": {CLUSTER_KEY: cluster}})]) + "\n"
+
+
+def comment(text: str, indent: str = "") -> Iterator[str]:
+    """Yield the lines of a comment."""
+    start = f"{indent}# "
+    yield from textwrap.wrap(text, _WIDTH, initial_indent=start, subsequent_indent=start, break_on_hyphens=False)
+
+
+def _entry(key: str, value: Any, indent: str) -> Iterator[str]:
+    if isinstance(value, Blank):
+        yield f"{key} # fill in: {value.what}"
+    elif isinstance(value, Mapping) and value:
+        yield key
+        yield from block(value, f"{indent}  ")
+    elif isinstance(value, Sequence) and not isinstance(value, str) and value:
+        yield from _list(key, value, indent)
+    else:
+        yield f"{key} {_scalar(value, f'{indent}  ')}"
+
+
+def _list(key: str, values: Sequence[Any], indent: str) -> Iterator[str]:
+    texts = ["{" if isinstance(each, Mapping | list | tuple) else _scalar(each, "") for each in values]
+    line = f"{key} [{', '.join(texts)}]"
+    if len(line) <= _WIDTH and all(map(_SHORT.fullmatch, texts)):
+        yield line
+        return
+    yield key
+    for value in values:
+        rows = list(
+            _entry("", value, f"{indent}  ") if not isinstance(value, Mapping) else block(value, f"{indent}    ")
+        )
+        yield f"{indent}  - {rows[0].strip()}"
+        yield from rows[1:]
+
+
+def _scalar(value: Any, indent: str) -> str:
+    if isinstance(value, Secret):
+        return f'{{{{ secret("{value.name}") | flow }}}}'
+    if isinstance(value, str) and _TEMPLATE.search(value):
+        return f"{{{{ {json.dumps(value, ensure_ascii=False)} | flow }}}}"
+    if isinstance(value, Mapping | list | tuple):
+        return "{}" if isinstance(value, Mapping) else "[]"
+    return scalar(value, indent)

@@ -1,0 +1,1 @@
+"""Find, run and recover the Pulumi CLI. This package does not depend on the simulator."""

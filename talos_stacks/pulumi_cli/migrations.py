@@ -1,0 +1,34 @@
+"""Detect and run the program's state migrations apart from an update.
+
+Pulumi rejects a migration that changes the state in any run with --save-plan, --plan, --replace, --target or --exclude
+(pkg/resource/deploy/state_migration.go, v3.274.1).
+"""
+
+import os
+import re
+
+from talos_stacks.pulumi_cli.recover import RecoverError, Stack, said
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
+
+_RESULT = re.compile(f"{re.escape(RESULT_PREFIX)}(.+)")
+
+
+def pending_changes(stack: Stack) -> str:
+    """Describe what the next update does that an update plan cannot hold, such as "renews a client certificate".
+
+    This only reads. The result is empty if there is nothing, and also if the program fails, as the next run shows why.
+    """
+    result = _RESULT.search(_run_state_check(stack, "preview"))
+    return result[1].strip() if result else ""
+
+
+def migrate(stack: Stack) -> None:
+    """Run the migrations that are due, without a step for any machine. Raises RecoverError."""
+    output = _run_state_check(stack, "up", "--yes", "--skip-preview")
+    if not _RESULT.search(output):
+        raise RecoverError(output)
+
+
+def _run_state_check(stack: Stack, *command: str) -> str:
+    return said(stack.pulumi(*command, variables=with_language_host(os.environ | {ONLY_STATE: "yes"})))

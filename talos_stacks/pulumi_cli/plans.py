@@ -1,0 +1,90 @@
+"""The ``plan`` and ``apply`` commands: save what an update will do, then do exactly that.
+
+Normally this is Pulumi's own update plan. Pulumi rejects such a plan for a state migration, for the import of the
+machine secrets and for a rotation. The file then lists the steps of a preview instead, and ``apply`` runs the update
+only if a new preview has the same steps and the stack's files are unchanged.
+"""
+
+import argparse
+import contextlib
+import hashlib
+import json
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.project import find_project
+from talos_stacks.pulumi_cli.migrations import pending_changes
+from talos_stacks.pulumi_cli.recover import RecoverError, Stack, said
+
+_STEPS_KEY = "talosStacksSteps"
+
+
+def pulumi_arguments(engine: Path, arguments: Sequence[str]) -> list[str]:
+    """Prepare ``plan`` or ``apply``, and return the arguments of the pulumi command that completes it.
+
+    Raises RecoverError if a preview fails or differs from the plan.
+    """
+    parser = argparse.ArgumentParser(prog=arguments[0], description=__doc__)
+    parser.add_argument("--stack", required=True)
+    parser.add_argument("file", type=Path, help="the plan")
+    options = parser.parse_args(arguments[1:])
+    prepare = _plan if arguments[0] == "plan" else _apply
+    return [*prepare(Stack(engine, options.stack), options.file), "--stack", options.stack, "--non-interactive"]
+
+
+def _plan(stack: Stack, file: Path) -> list[str]:
+    file.unlink(missing_ok=True)
+    if not (changes := pending_changes(stack)):
+        return ["preview", "--save-plan", str(file)]
+    sys.stderr.write(f"==> Pulumi cannot save an update plan that {changes}; saving the preview's steps in {file}\n")
+    file.write_text(json.dumps(_summarize(stack), indent=1), encoding="utf-8")
+    return ["preview"]
+
+
+def _apply(stack: Stack, file: Path) -> list[str]:
+    update = ["up", "--yes", "--skip-preview"]
+    planned = _read_summary(file)
+    if planned is None:
+        return [*update, "--plan", str(file)]
+    current = _summarize(stack)
+    if planned != current:
+        differences = sorted(set(planned[_STEPS_KEY]) ^ set(current[_STEPS_KEY]))
+        lines = [f"  {'no longer' if step in planned[_STEPS_KEY] else 'not'} planned: {step}" for step in differences]
+        headline = f"{file}: stack {stack.name} changed after this plan was made; nothing was applied. Run plan again"
+        raise RecoverError("\n".join([headline, *(lines or ["  the stack file or a file in patches/ differs"])]))
+    return update
+
+
+def _read_summary(file: Path) -> dict[str, Any] | None:
+    """Return the summary in a plan file, or None for any other file, which Pulumi then reads or rejects."""
+    with contextlib.suppress(FileNotFoundError, ValueError):
+        content = json.loads(file.read_bytes())
+        if isinstance(content, dict) and _STEPS_KEY in content:
+            return content
+    return None
+
+
+def _summarize(stack: Stack) -> dict[str, Any]:
+    """Run a preview, and return its steps with a digest of the files that determine their values."""
+    ended = stack.pulumi("preview", "--json")
+    if ended.returncode:
+        raise RecoverError(said(stack.pulumi("preview")))  # the same errors, as text
+    preview = json.JSONDecoder().raw_decode(ended.stdout, ended.stdout.index("{"))[0]
+    steps = sorted(
+        " ".join([step["op"], step["urn"], *sorted(step.get("diffReasons") or ())])
+        for step in preview.get("steps") or ()
+        if step["op"] != "same"
+    )
+    return {_STEPS_KEY: steps, "files": _digest(find_project(), stack.name)}
+
+
+def _digest(folder: Path, stack: str) -> str:
+    files = [folder / f"Pulumi.{stack.rpartition('/')[2]}.yaml", *sorted((folder / "patches").rglob("*"))]
+    digests = {
+        file.relative_to(folder).as_posix(): hashlib.sha256(file.read_bytes()).hexdigest()
+        for file in files
+        if file.is_file()
+    }
+    return hashlib.sha256(json.dumps(digests).encode()).hexdigest()

@@ -1,0 +1,34 @@
+"""The machine API, put together: which function answers which call."""
+
+from collections.abc import Mapping
+
+from talos_stacks.simulator.machine.api.apply import apply_configuration
+from talos_stacks.simulator.machine.api.containers import CONTAINERS
+from talos_stacks.simulator.machine.api.cosi import COSI
+from talos_stacks.simulator.machine.api.dispatch import Implementation
+from talos_stacks.simulator.machine.api.etcd import ETCD
+from talos_stacks.simulator.machine.api.events import events
+from talos_stacks.simulator.machine.api.health import HEALTH
+from talos_stacks.simulator.machine.api.images import IMAGES
+from talos_stacks.simulator.machine.api.inspect import INSPECT
+from talos_stacks.simulator.machine.api.kubeconfig import kubeconfig
+from talos_stacks.simulator.machine.api.lifecycle import LIFECYCLE
+from talos_stacks.simulator.machine.api.lifecycle_service import LIFECYCLE_SERVICE
+from talos_stacks.simulator.machine.api.reset import RESET
+from talos_stacks.simulator.machine.api.upgrade import UPGRADE_CALLS
+
+IMPLEMENTATIONS: Mapping[str, Implementation] = {
+    **INSPECT,
+    **CONTAINERS,
+    **LIFECYCLE,
+    **RESET,
+    **ETCD,
+    **IMAGES,
+    **UPGRADE_CALLS,
+    **LIFECYCLE_SERVICE,
+    **HEALTH,
+    **COSI,
+    "/machine.MachineService/ApplyConfiguration": apply_configuration,
+    "/machine.MachineService/Events": events,
+    "/machine.MachineService/Kubeconfig": kubeconfig,
+}

@@ -1,0 +1,116 @@
+"""Calls that only look at a machine: version, host name, services, disks, memory, a few files."""
+
+import asyncio
+import math
+import time
+from collections.abc import AsyncIterator, Mapping
+
+from grpclib import GRPCError, Status
+
+from talos_stacks.clients.talos.gen import machine_pb2, storage_pb2
+from talos_stacks.clients.talos.gen.common_pb2 import Data
+from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
+from talos_stacks.simulator.machine.hardware import Disk
+from talos_stacks.simulator.machine.services.registry import services
+
+_PATH = "/machine.MachineService"
+_CHUNK = 1024  # bytes: the default of Talos's pkg/chunker/stream
+_DATABASE = "/var/lib/etcd/member/snap/db"
+_DIRECTORIES = ("/", "/etc", "/proc", "/var", "/var/lib")
+
+
+async def version(call: Call) -> machine_pb2.VersionResponse:
+    """What runs; ``features`` only once there is a configuration."""
+    machine = call.session.machine
+    info = machine_pb2.VersionInfo(
+        tag=machine.version,
+        sha="lab",
+        built="",
+        go_version="none: simulated",
+        os="linux",
+        arch=machine.hardware.architecture,
+    )
+    platform = machine_pb2.PlatformInfo(
+        name=machine.hardware.platform, mode="metal" if machine.hardware.platform == "metal" else "cloud"
+    )
+    message = machine_pb2.Version(version=info, platform=platform)
+    if call.session.configured:
+        message.features.rbac = True
+    return machine_pb2.VersionResponse(messages=[message])
+
+
+async def hostname(call: Call) -> machine_pb2.HostnameResponse:
+    """The host name."""
+    return machine_pb2.HostnameResponse(messages=[machine_pb2.Hostname(hostname=call.session.hostname)])
+
+
+async def memory(call: Call) -> machine_pb2.MemoryResponse:
+    """The memory of the hardware, in KiB."""
+    total = call.session.machine.hardware.memory * 1024
+    info = machine_pb2.MemInfo(memtotal=total, memfree=total // 2, memavailable=total // 2)
+    return machine_pb2.MemoryResponse(messages=[machine_pb2.Memory(meminfo=info)])
+
+
+async def service_list(call: Call) -> machine_pb2.ServiceListResponse:
+    """Every service with its health."""
+    found = [service.message_of(call.session.started) for service in services(call.session)]
+    return machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=found)])
+
+
+async def disks(call: Call) -> storage_pb2.DisksResponse:
+    """The disks of the hardware."""
+    machine = call.session.machine
+    found = [_disk(disk, machine.disk.installed and index == 0) for index, disk in enumerate(machine.hardware.disks)]
+    return storage_pb2.DisksResponse(messages=[storage_pb2.Disks(disks=found)])
+
+
+async def read(call: Call) -> AsyncIterator[Data]:
+    """The few files that tools ask for; anything else is not there."""
+    session = call.session
+    booted = int(session.started)  # the kernel's clock is real time, as that of certificates and resources is
+    files = {
+        "/proc/sys/kernel/random/boot_id": f"{session.boot_id}\n",
+        "/proc/uptime": f"{time.time() - booted:.2f} 0.00\n",
+        "/proc/stat": f"cpu 0 0 0 0\nbtime {booted + session.machine.fault_value('clock-skew', 'seconds'):.0f}\n",
+    }
+    for pod in session.user_pods.started.values():
+        files[f"/proc/{pod.pid}/stat"] = f"{pod.pid} (pod) S{' 0' * 18} {math.ceil((pod.started - booted) * 100)} 0\n"
+    database = session.machine.directory / "etcd/member/snap/db"
+    if call.request.path == _DATABASE and database.exists():
+        content = database.read_bytes()
+        for start in range(0, len(content), _CHUNK):
+            yield Data(bytes=content[start : start + _CHUNK])
+            await asyncio.sleep(0)  # most clients cancel after the first message
+        return
+    if call.request.path in _DIRECTORIES:
+        raise GRPCError(Status.UNKNOWN, "path must be a regular file")
+    if call.request.path not in files:
+        raise GRPCError(Status.NOT_FOUND, f"stat {call.request.path}: no such file or directory")
+    yield Data(bytes=files[call.request.path].encode())
+
+
+def _disk(disk: Disk, system: bool) -> storage_pb2.Disk:
+    kinds = storage_pb2.Disk.DiskType
+    kind = disk.type.upper() if disk.type in ("ssd", "hdd", "nvme", "sd", "cd") else "UNKNOWN"
+    return storage_pb2.Disk(
+        size=disk.size,
+        model=disk.model,
+        device_name=disk.name,
+        name=disk.name.rpartition("/")[2],
+        serial=disk.serial,
+        wwid=disk.wwid,
+        type=kinds.Value(kind),
+        bus_path=disk.bus_path,
+        system_disk=system,
+        subsystem="/sys/class/block",
+    )
+
+
+INSPECT: Mapping[str, Implementation] = {
+    f"{_PATH}/Version": version,
+    f"{_PATH}/Hostname": hostname,
+    f"{_PATH}/Memory": memory,
+    f"{_PATH}/ServiceList": service_list,
+    f"{_PATH}/Read": read,
+    "/storage.StorageService/Disks": disks,
+}

@@ -1,0 +1,67 @@
+"""Parse the flags of a simulated Kubernetes component as the real program does when it starts.
+
+Only names and value types are checked. The error texts are those of kube-apiserver v1.34.3.
+"""
+
+import re
+from collections.abc import Mapping
+from functools import cache
+from pathlib import Path
+
+import yaml
+
+from talos_stacks.kubernetes_removals import removed_in
+from talos_stacks.simulator.machine.documents import Document, section
+from talos_stacks.versions import Contract, read_version
+
+_FUTURE = Contract(1, 99)
+_VALUES = {
+    "bool": (r"1|t|T|TRUE|true|True|0|f|F|FALSE|false|False", 'strconv.ParseBool: parsing "{}": invalid syntax'),
+    "int": (r"[-+]?(0[xX][0-9a-fA-F_]+|0[bBoO][0-7_]+|[0-9_]+)", 'strconv.ParseInt: parsing "{}": invalid syntax'),
+    "float": (r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?", 'strconv.ParseFloat: parsing "{}": invalid syntax'),
+    "duration": (r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)", 'time: invalid duration "{}"'),
+}
+
+
+def extra_flags(component: Document) -> tuple[tuple[str, str], ...]:
+    """Return the ``extraArgs`` of a component's configuration as pairs; a list repeats its flag."""
+    return tuple(
+        (str(name), str(value).lower() if isinstance(value, bool) else str(value))
+        for name, given in section(component.get("extraArgs")).items()
+        for value in (given if isinstance(given, list) else [given])
+    )
+
+
+def flag_error(component: str, version: str, flags: tuple[tuple[str, str], ...]) -> str:
+    """Return why a component of this Kubernetes version exits at once with these flags, or an empty string."""
+    for given, value in flags:
+        name = given.replace("_", "-")
+        kind = _types()[component].get(name)
+        if not _exists(component, version, name, listed=kind is not None):
+            return f"unknown flag: --{given}"
+        if kind in _VALUES and not re.fullmatch(_VALUES[kind][0], value):
+            return f'invalid argument "{value}" for "--{name}" flag: {_value_error(kind, value)}'
+    return ""
+
+
+def _exists(component: str, version: str, name: str, *, listed: bool) -> bool:
+    if removed := removed_in(component, "flag", name, _FUTURE):
+        running = read_version(version)
+        return running is not None and running.contract < removed
+    return listed
+
+
+def _value_error(kind: str, value: str) -> str:
+    if kind == "duration" and (found := re.fullmatch(r"\d+([a-z]*)", value)):
+        problem = f'unknown unit "{found[1]}"' if found[1] else "missing unit"
+        return f'time: {problem} in duration "{value}"'
+    return _VALUES[kind][1].format(value)
+
+
+@cache
+def _types() -> Mapping[str, Mapping[str, str]]:
+    table = yaml.safe_load(Path(__file__).with_suffix(".yaml").read_text())
+    return {
+        component: {name: kind for kind, names in kinds.items() for name in names.split()}
+        for component, kinds in table.items()
+    }

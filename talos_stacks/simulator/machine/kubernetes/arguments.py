@@ -1,0 +1,104 @@
+"""The arguments that Talos gives the components, and those of the configuration, which win."""
+
+import ipaddress
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.kubernetes.files import API_PORT, Files
+from talos_stacks.simulator.machine.services.etcd_process import client_url
+from talos_stacks.simulator.machine.services.kubelet import node_ips
+
+if TYPE_CHECKING:
+    from talos_stacks.simulator.machine.boot_session import Session
+
+NOTICING = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
+"""When a Node counts as silent: sooner than after the usual 50 s, but not because this computer is busy."""
+_BESIDE = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
+"""Arguments that name files of the machine, which a simulated one does not have."""
+
+
+def api_server(session: "Session", files: Files) -> dict[str, str]:
+    """Return those of kube-apiserver."""
+    settings, etcd = session.settings, session.machine.directory / "etcd-pki"
+    found = {
+        "advertise-address": next(iter(node_ips(session)), ""),
+        "allow-privileged": "true",
+        "anonymous-auth": "false",
+        "api-audiences": settings.endpoint_url,
+        "authorization-mode": "Node,RBAC",
+        "bind-address": session.address,
+        "client-ca-file": files("accepted-cas.crt"),
+        "enable-admission-plugins": "NodeRestriction",
+        "enable-bootstrap-token-auth": "true",
+        "etcd-cafile": str(etcd / "ca.crt"),
+        "etcd-certfile": str(etcd / "client.crt"),
+        "etcd-keyfile": str(etcd / "client.key"),
+        "etcd-servers": client_url(session.address),
+        "kubelet-client-certificate": files("kubelet-client.crt"),
+        "kubelet-client-key": files("kubelet-client.key"),
+        "kubelet-preferred-address-types": "InternalIP,ExternalIP,Hostname",
+        "profiling": "false",
+        "proxy-client-cert-file": files("front-client.crt"),
+        "proxy-client-key-file": files("front-client.key"),
+        "requestheader-allowed-names": "front-proxy-client",
+        "requestheader-client-ca-file": files("front-ca.crt"),
+        "requestheader-extra-headers-prefix": "X-Remote-Extra-",
+        "requestheader-group-headers": "X-Remote-Group",
+        "requestheader-username-headers": "X-Remote-User",
+        "secure-port": str(API_PORT),
+        "service-account-issuer": settings.endpoint_url,
+        "service-account-key-file": files("service-account.key"),
+        "service-account-signing-key-file": files("service-account.key"),
+        "service-cluster-ip-range": ",".join(session.settings.service_subnets),
+        "tls-cert-file": files("server.crt"),
+        "tls-private-key-file": files("server.key"),
+        "shutdown-delay-duration": "0s",
+    }
+    if files.has("encryption.json"):
+        found["encryption-provider-config"] = files("encryption.json")
+    if ipaddress.ip_address(session.address).is_loopback:
+        found["endpoint-reconciler-type"] = "none"  # the Service kubernetes takes no loopback address
+    return found | _given(session, "apiServer")
+
+
+def controller_manager(session: "Session", files: Files) -> dict[str, str]:
+    """Return those of kube-controller-manager."""
+    kubeconfig = files("kube-controller-manager.kubeconfig")
+    return {
+        "allocate-node-cidrs": "true",
+        "authentication-kubeconfig": kubeconfig,
+        "authorization-kubeconfig": kubeconfig,
+        "bind-address": session.address,
+        "cluster-cidr": ",".join(session.settings.pod_subnets),
+        "cluster-signing-cert-file": files("ca.crt"),
+        "cluster-signing-key-file": files("ca.key"),
+        "configure-cloud-routes": "false",
+        "controllers": "*,tokencleaner",
+        "kubeconfig": kubeconfig,
+        "leader-elect": "true",
+        **NOTICING,
+        "profiling": "false",
+        "root-ca-file": files("accepted-cas.crt"),
+        "service-account-private-key-file": files("service-account.key"),
+        "service-cluster-ip-range": ",".join(session.settings.service_subnets),
+        "use-service-account-credentials": "true",
+    } | _given(session, "controllerManager")
+
+
+def scheduler(session: "Session", files: Files) -> dict[str, str]:
+    """Return those of kube-scheduler."""
+    kubeconfig = files("kube-scheduler.kubeconfig")
+    return {
+        "authentication-kubeconfig": kubeconfig,
+        "authorization-kubeconfig": kubeconfig,
+        "bind-address": session.address,
+        "kubeconfig": kubeconfig,
+        "leader-elect": "true",
+        "profiling": "false",
+    } | _given(session, "scheduler")
+
+
+def _given(session: "Session", component: str) -> dict[str, str]:
+    arguments: Mapping[str, Any] = section(section(session.settings.cluster.get(component)).get("extraArgs"))
+    return {key: str(value) for key, value in arguments.items() if key not in (*_BESIDE, "bind-address")}

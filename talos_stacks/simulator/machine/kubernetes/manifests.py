@@ -1,0 +1,105 @@
+"""The manifests that a control plane lists for its cluster: Talos's own, then those of its configuration."""
+
+import ipaddress
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+import yaml
+
+from talos_stacks.simulator.machine import releases
+from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.kubernetes import bootstrap
+
+if TYPE_CHECKING:
+    from talos_stacks.simulator.machine.boot_session import Session
+
+Object = dict[str, Any]
+_SYSTEM = "kube-system"
+_RBAC = "rbac.authorization.k8s.io"
+_DNS, _PROXY = {"k8s-app": "kube-dns"}, {"k8s-app": "kube-proxy", "tier": "node"}
+_EVERYWHERE = [{"operator": "Exists", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
+
+
+def manifests(session: "Session") -> dict[str, list[Object]]:
+    """Return the objects of each by its id, as Talos sorts them; none where no real Kubernetes runs.
+
+    What Talos fetches from elsewhere is there without an object: nothing leaves the lab.
+    """
+    settings = session.settings
+    if not (session.machine.world.kubernetes and settings.is_control_plane and session.configured):
+        return {}
+    found = bootstrap.manifests(session)
+    if not section(settings.cluster.get("proxy")).get("disabled"):
+        found["10-kube-proxy"] = list(_proxy(settings.image("proxy")))
+    if not section(settings.cluster.get("coreDNS")).get("disabled"):
+        found["11-core-dns"] = list(_dns(session))
+        found["11-core-dns-svc"] = [_dns_service(session)]
+    for url in settings.cluster.get("extraManifests") or ():
+        found[f"99-{url}"] = []
+    for each in settings.cluster.get("inlineManifests") or ():
+        found[f"99-{each['name']}"] = list(_parsed(each["contents"]))
+    return dict(sorted(found.items()))
+
+
+def _parsed(text: str) -> Iterator[Object]:
+    for document in yaml.load_all(text, Loader=yaml.CSafeLoader):
+        if isinstance(document, dict) and document:
+            items = document["items"] if str(document.get("kind", "")).endswith("List") else (document,)
+            yield from map(_without_nothing, items)
+
+
+def _without_nothing(found: Object) -> Object:
+    """Return it without empty keys in its metadata, which many charts have."""
+    return {**found, "metadata": {key: value for key, value in found["metadata"].items() if value is not None}}
+
+
+def _proxy(image: str) -> Iterator[Object]:
+    yield _object("v1", "ServiceAccount", "kube-proxy")
+    yield _binding("kube-proxy", "system:node-proxier", "kube-proxy")
+    pod = {
+        "containers": [{"name": "kube-proxy", "image": image}],
+        "hostNetwork": True,
+        "priorityClassName": "system-cluster-critical",
+        "serviceAccountName": "kube-proxy",
+        "tolerations": _EVERYWHERE,
+    }
+    spec = {"selector": {"matchLabels": _PROXY}, "template": {"metadata": {"labels": _PROXY}, "spec": pod}}
+    yield _object("apps/v1", "DaemonSet", "kube-proxy", spec=spec)
+
+
+def _dns(session: "Session") -> Iterator[Object]:
+    network = section(session.settings.cluster.get("network"))
+    yield _object("v1", "ServiceAccount", "coredns")
+    rule = {"apiGroups": [""], "resources": ["endpoints", "services", "pods", "namespaces"], "verbs": ["list", "watch"]}
+    yield _object(f"{_RBAC}/v1", "ClusterRole", "system:coredns", rules=[rule])
+    yield _binding("system:coredns", "system:coredns", "coredns")
+    corefile = f".:53 {{\n    kubernetes {network.get('dnsDomain', 'cluster.local')} in-addr.arpa ip6.arpa\n}}\n"
+    yield _object("v1", "ConfigMap", "coredns", data={"Corefile": corefile})
+    pod = {
+        "containers": [
+            {"name": "coredns", "image": f"registry.k8s.io/coredns/coredns:{releases.coredns(session.entry.version)}"}
+        ],
+        "priorityClassName": "system-cluster-critical",
+        "serviceAccountName": "coredns",
+        "tolerations": [{"key": "node-role.kubernetes.io/control-plane", "operator": "Exists", "effect": "NoSchedule"}],
+    }
+    template = {"metadata": {"labels": _DNS}, "spec": pod}
+    spec = {"replicas": 2, "selector": {"matchLabels": _DNS}, "template": template}
+    yield _object("apps/v1", "Deployment", "coredns", spec=spec)
+
+
+def _dns_service(session: "Session") -> Object:
+    address = str(ipaddress.ip_network(session.settings.service_subnets[0])[10])
+    ports = [{"name": name, "port": 53, "protocol": kind} for name, kind in (("dns", "UDP"), ("dns-tcp", "TCP"))]
+    return _object("v1", "Service", "kube-dns", spec={"clusterIP": address, "selector": _DNS, "ports": ports})
+
+
+def _binding(name: str, role: str, account: str) -> Object:
+    subject = {"kind": "ServiceAccount", "name": account, "namespace": _SYSTEM}
+    reference = {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role}
+    return _object(f"{_RBAC}/v1", "ClusterRoleBinding", name, subjects=[subject], roleRef=reference)
+
+
+def _object(version: str, kind: str, name: str, **content: Any) -> Object:
+    metadata = {"name": name} if kind.startswith("Cluster") else {"name": name, "namespace": _SYSTEM}
+    return {"apiVersion": version, "kind": kind, "metadata": metadata, **content}

@@ -1,0 +1,26 @@
+"""``python -m talos_stacks.simulator.tools.kubernetes [MINOR ...]``: find or build control planes with kubeadm and print their folders."""
+
+import sys
+from functools import partial
+
+from talos_stacks.pulumi_cli.tools import ToolError
+from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, programs
+
+
+def main(names: list[str]) -> int:
+    """Return 0 when the programs of every named minor version (all of them by default) are there."""
+    minors = {str(minor): minor for minor in MINORS}
+    for name in names or list(minors):
+        if name not in minors:
+            sys.stderr.write(f"the lab has no Kubernetes {name}; choose from {', '.join(minors)}\n")
+            return 2
+        try:
+            sys.stdout.write(f"{programs(minors[name], partial(print, file=sys.stderr), KUBEADM)}\n")
+        except ToolError as error:
+            sys.stderr.write(f"{error}\n")
+            return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

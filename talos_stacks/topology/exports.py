@@ -1,0 +1,22 @@
+"""The public names of ``talos_stacks.topology``."""
+
+from talos_stacks.topology.disk import Disk
+from talos_stacks.topology.kubeadm import KubeadmNode
+from talos_stacks.topology.link import Link
+from talos_stacks.topology.loader import TopologyError, load
+from talos_stacks.topology.migration import Move
+from talos_stacks.topology.node import Node, Platform
+from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
+from talos_stacks.topology.platforms.openstack.node import OpenStackNode
+from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
+from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode
+from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
+from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
+from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
+from talos_stacks.topology.role import ROLES, MachineType, Role
+from talos_stacks.topology.settings import Image, Waiver
+from talos_stacks.topology.topology import IMAGE_FACTORY, Topology
+from talos_stacks.topology.tpm import unsealed
+from talos_stacks.topology.volume import LocalVolume, SizedDisk
+from talos_stacks.topology.zone_network import Site
+from talos_stacks.versions import Contract, Version

@@ -1,0 +1,126 @@
+"""A small, strict Kubernetes API in this process: Nodes, pods, and evictions under a budget."""
+
+import json
+import ssl
+from dataclasses import dataclass, field
+from typing import Any
+
+import httpx
+
+from talos_stacks.clients.kubernetes import Client
+
+Json = dict[str, Any]
+URL = "https://127.0.0.1:6443"
+
+
+def node(name: str, address: str, **metadata: Any) -> Json:
+    status = {
+        "addresses": [{"type": "InternalIP", "address": address}],
+        "conditions": [{"type": "Ready", "status": "True"}],
+        "nodeInfo": {"kubeletVersion": "v1.36.2"},
+    }
+    return {"metadata": {"name": name, **metadata}, "spec": {}, "status": status}
+
+
+def pod(name: str, on: str, owner: str = "ReplicaSet", **metadata: Any) -> Json:
+    owners = [{"kind": owner, "name": "it", "controller": True}] if owner else []
+    return {
+        "metadata": {"name": name, "namespace": "default", "uid": f"uid-{name}", "ownerReferences": owners, **metadata},
+        "spec": {"nodeName": on},
+        "status": {"phase": "Running"},
+    }
+
+
+@dataclass
+class Api:
+    """``budget``: how many more evictions are allowed, None for any number. ``fails``: calls answered with 503 yet.
+
+    ``budgets`` are those of the list; ``selectors`` are the label selectors that pods were asked for by.
+    ``arrivals``: the pod that is bound to the Node when one of this name is evicted.
+    ``refusals``: the status of each of the next evictions. ``others``: more objects, by their resource.
+    """
+
+    nodes: dict[str, Json] = field(default_factory=dict)
+    pods: list[Json] = field(default_factory=list)
+    budget: int | None = None
+    fails: int = 0
+    refusals: list[int] = field(default_factory=list)
+    arrivals: dict[str, Json] = field(default_factory=dict)
+    evicted: list[str] = field(default_factory=list)
+    budgets: list[Json] = field(default_factory=list)
+    selectors: list[str] = field(default_factory=list)
+    others: dict[str, list[Json]] = field(default_factory=dict)
+
+    def client(self) -> Client:
+        """Return a client of this server."""
+        client = Client(URL, ssl.create_default_context())
+        client._http = httpx.AsyncClient(transport=httpx.MockTransport(self._answer), base_url=URL)
+        return client
+
+    def _answer(self, request: httpx.Request) -> httpx.Response:
+        if self.fails:
+            self.fails -= 1
+            raise httpx.ConnectError("connection refused")
+        return self._routed(request)
+
+    def _routed(self, request: httpx.Request) -> httpx.Response:
+        match request.method, request.url.path.strip("/").split("/"):
+            case "GET", ["api", "v1", "nodes"]:
+                return httpx.Response(200, json={"items": list(self.nodes.values())})
+            case "GET", ["api", "v1", "nodes", name] if name in self.nodes:
+                return httpx.Response(200, json=self.nodes[name])
+            case "PATCH", ["api", "v1", "nodes", name]:
+                assert request.headers["content-type"] == "application/merge-patch+json"
+                return self._patched(name, json.loads(request.content))
+            case "GET", ["api", "v1", "pods"]:
+                wanted = request.url.params["fieldSelector"].removeprefix("spec.nodeName=")
+                return httpx.Response(200, json={"items": [p for p in self.pods if p["spec"]["nodeName"] == wanted]})
+            case "GET", ["apis", "policy", "v1", "poddisruptionbudgets"]:
+                return httpx.Response(200, json={"items": self.budgets})
+            case "GET", ["apis", _, _, plural] if plural in self.others:
+                return httpx.Response(200, json={"items": self.others[plural]})
+            case "GET", ["api", "v1", "namespaces", _, "pods"]:
+                self.selectors.append(request.url.params["labelSelector"])
+                return httpx.Response(200, json={"items": self.pods})
+            case "GET", ["api", "v1", "namespaces", _, "pods", name] if found := self._pod(name):
+                return httpx.Response(200, json=found)
+            case "POST", ["api", "v1", "namespaces", _, "pods", name, "eviction"]:
+                return self._evicted(name, json.loads(request.content))
+        return _status(404, "the server could not find the requested resource")
+
+    def _patched(self, name: str, patch: Json) -> httpx.Response:
+        if name not in self.nodes:
+            return _status(404, f'nodes "{name}" not found')
+        self.nodes[name] = _merge(self.nodes[name], patch)
+        return httpx.Response(200, json=self.nodes[name])
+
+    def _pod(self, name: str) -> Json | None:
+        return next((p for p in self.pods if p["metadata"]["name"] == name), None)
+
+    def _evicted(self, name: str, eviction: Json) -> httpx.Response:
+        found = self._pod(name)
+        if found is None:
+            return _status(404, f'pods "{name}" not found')
+        if eviction["deleteOptions"].get("preconditions") not in (None, {"uid": found["metadata"]["uid"]}):
+            return _status(409, "the UID in the precondition does not match")
+        if self.refusals:
+            return _status(self.refusals.pop(0), "a webhook denied the request")
+        if self.budget == 0:
+            return _status(429, "Cannot evict pod as it would violate the pod's disruption budget.")
+        self.budget = None if self.budget is None else self.budget - 1
+        self.evicted.append(name)
+        self.pods.remove(found)
+        if name in self.arrivals:
+            self.pods.append(self.arrivals.pop(name))
+        return httpx.Response(201, json={"kind": "Status", "status": "Success"})
+
+
+def _status(code: int, message: str) -> httpx.Response:
+    return httpx.Response(code, json={"kind": "Status", "message": message, "code": code})
+
+
+def _merge(old: Any, patch: Any) -> Any:
+    if not isinstance(old, dict) or not isinstance(patch, dict):
+        return patch
+    merged = {**old, **{key: _merge(old.get(key, {}), value) for key, value in patch.items()}}
+    return {key: value for key, value in merged.items() if value is not None}

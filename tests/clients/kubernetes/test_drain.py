@@ -1,0 +1,103 @@
+"""Moving pods away: within budgets and a time limit."""
+
+import asyncio
+
+import pytest
+
+from talos_stacks.clients.kubernetes import DrainError, drain
+from tests.clients.kubernetes.server import Api, Json, pod
+
+
+async def test_pods_are_evicted_and_those_that_belong_to_the_machine_stay() -> None:
+    staying = [
+        pod("daemon", "a", owner="DaemonSet"),
+        pod("static", "a", owner="Node"),
+        pod("mirror", "a", annotations={"kubernetes.io/config.mirror": "hash"}),
+        {**pod("done", "a"), "status": {"phase": "Succeeded"}},
+        pod("elsewhere", "b"),
+    ]
+    api = Api(pods=[*staying, pod("web", "a"), pod("alone", "a", owner="")])
+    async with api.client() as client:
+        await drain(client, "a", timeout=5, pause=0)
+    assert sorted(api.evicted) == ["alone", "web"]
+    assert api.pods == staying
+
+
+async def test_a_budget_is_waited_for() -> None:
+    api = Api(pods=[pod("one", "a"), pod("two", "a")], budget=1)
+    said: list[str] = []
+
+    def report(line: str) -> None:
+        said.append(line)
+        api.budget = 1
+
+    async with api.client() as client:
+        await drain(client, "a", timeout=5, report=report, pause=0)
+    assert sorted(api.evicted) == ["one", "two"]
+    assert said[0] == "a: waiting for 2 pods to go: default/one, default/two"
+
+
+async def test_pods_that_a_budget_holds_are_named_with_the_reason_when_the_time_is_up() -> None:
+    api = Api(pods=[pod("one", "a")], budget=0)
+    async with api.client() as client:
+        with pytest.raises(DrainError, match="a: pods are still on it after 0 s: default/one: Cannot evict pod as it"):
+            await drain(client, "a", timeout=0)
+    assert api.evicted == []
+
+
+async def test_an_api_server_that_is_away_for_a_moment_is_asked_again() -> None:
+    api = Api(pods=[pod("one", "a")], fails=2)
+    async with api.client() as client, asyncio.timeout(5):
+        await drain(client, "a", timeout=5, pause=0)
+    assert api.evicted == ["one"]
+
+
+async def test_any_other_refusal_holds_a_pod_as_a_budget_does() -> None:
+    api = Api(pods=[pod("one", "a")], refusals=[403, 400, 503, 504])
+    async with api.client() as client:
+        with pytest.raises(DrainError, match="default/one: a webhook denied the request"):
+            await drain(client, "a", timeout=0)
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == ["one"]
+
+
+def tolerating(name: str, toleration: dict[str, str], owner: str = "ReplicaSet") -> Json:
+    return {**pod(name, "a", owner), "spec": {"nodeName": "a", "tolerations": [toleration]}}
+
+
+@pytest.mark.parametrize(
+    ("toleration", "stays"),
+    [
+        ({"operator": "Exists"}, True),
+        ({"operator": "Exists", "effect": "NoSchedule"}, True),
+        ({"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}, True),
+        ({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}, True),
+        ({"key": "node.kubernetes.io/unschedulable", "value": "true"}, False),
+        ({"operator": "Exists", "effect": "NoExecute"}, False),
+        ({"key": "dedicated", "operator": "Exists"}, False),
+    ],
+)
+async def test_pod_that_arrives_during_the_drain_stays_only_if_it_tolerates_the_cordon(
+    toleration: dict[str, str], stays: bool
+) -> None:
+    late = tolerating("late", toleration, owner="Job")
+    api = Api(pods=[tolerating("first", toleration)], arrivals={"first": late})
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == (["first"] if stays else ["first", "late"])
+
+
+@pytest.mark.parametrize(("owner", "name"), [("ReplicaSet", "second"), ("StatefulSet", "first"), ("", "first")])
+async def test_replacement_that_is_pinned_to_the_node_is_not_evicted_again(owner: str, name: str) -> None:
+    replacement = pod(name, "a", owner, uid="another")
+    api = Api(pods=[pod("first", "a", owner)], arrivals={"first": replacement})
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert (api.evicted, api.pods) == (["first"], [replacement])
+
+
+async def test_pod_that_tolerates_the_cordon_is_waited_for_if_it_was_there_first() -> None:
+    api = Api(pods=[tolerating("operator", {"operator": "Exists"})], refusals=[429, 429])
+    async with api.client() as client:
+        await drain(client, "a", timeout=60, pause=0)
+    assert api.evicted == ["operator"]

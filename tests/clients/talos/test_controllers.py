@@ -1,0 +1,106 @@
+"""A configuration that Talos cannot render fails the gate, although the old processes stay healthy."""
+
+from datetime import datetime
+
+import pytest
+from google.protobuf.json_format import ParseDict
+
+from talos_stacks.clients.talos import kubelet
+from talos_stacks.clients.talos.desired_pods import desired_pods
+from talos_stacks.clients.talos.gen import kubernetes_pb2, resources_pb2
+from talos_stacks.clients.talos.models import Resource, Service
+
+FAILED_AT = datetime.fromisoformat("2026-12-26T05:51:03.748Z").timestamp()
+# Lines of `talosctl logs controller-runtime` on Talos v1.13.9, with the controller's name left open.
+CONTEXT = '{{"component": "controller-runtime", "controller": "{0}"'
+STARTING = f"2026-12-26T05:51:03.748Z \x1b[35mDEBUG\x1b[0m controller starting {CONTEXT}}}}}\n"
+FAILED = (
+    f'2026-12-26T05:51:03.748Z \x1b[31mERROR\x1b[0m controller failed {CONTEXT}, "error": "error creating kubelet'
+    " configuration: error unmarshalling extra kubelet configuration:"
+    ' time: unknown unit \\"d\\" in duration \\"7d\\""}}\n'
+    f"2026-12-26T05:51:03.748Z \x1b[35mDEBUG\x1b[0m restarting controller in 1.606364517s {CONTEXT}}}}}\n"
+)
+KUBELET = Service("kubelet", "Running", True, "", started=FAILED_AT - 900)
+OLD = FAILED_AT - 1000
+
+
+class Machine:
+    address = "192.0.2.11"
+
+    def __init__(self, log, **resources):
+        self.log, self.state = log, resources
+
+    async def logs(self, name, *, tail):
+        assert name == "controller-runtime"
+        return self.log
+
+    async def resources(self, namespace, kind):
+        return {resource.id: resource for resource in self.state.get(kind.partition(".")[0], ())}
+
+
+def worker(log, changed):
+    configs, specs = [Resource("kubelet", "2", changed, b"")], [Resource("kubelet", "1", OLD, b"")]
+    return Machine(log.format("k8s.KubeletSpecController"), KubeletConfigs=configs, KubeletSpecs=specs)
+
+
+async def test_kubelet_setting_that_talos_cannot_render_fails_the_gate_at_once():
+    unmet = await kubelet.outdated(worker(STARTING + FAILED, FAILED_AT - 2), KUBELET)
+    assert unmet.final
+    assert unmet.seen.startswith("Talos cannot render the kubelet's settings: error creating kubelet configuration")
+    assert unmet.seen.endswith('unknown unit "d" in duration "7d"')
+
+
+async def test_revert_waits_until_the_failed_controller_has_restarted():
+    assert not (await kubelet.outdated(worker(FAILED, FAILED_AT + 5), KUBELET)).final
+    assert await kubelet.outdated(worker(FAILED + STARTING, FAILED_AT + 5), KUBELET) is None
+
+
+async def test_change_that_leaves_the_kubelet_spec_as_it_is_passes():
+    log = FAILED.format("k8s.ManifestApplyController").replace("{", "{{").replace("}", "}}")
+    assert await kubelet.outdated(worker(log, FAILED_AT - 2), KUBELET) is None
+
+
+def control_plane(controller, changed_kind, changed_id):
+    def pod(name):
+        manifest = {
+            "metadata": {"annotations": {"talos.dev/config-version": "1"}},
+            "spec": {"containers": [{"image": "image"}]},
+        }
+        return Resource(
+            name, "1", OLD, ParseDict({"pod": manifest}, kubernetes_pb2.StaticPodSpec()).SerializeToString()
+        )
+
+    api_server = resources_pb2.APIServerConfigSpec(image="image").SerializeToString()
+    scheduler = resources_pb2.SchedulerConfigSpec(enabled=True, image="image").SerializeToString()
+    specs = {
+        "APIServerConfigs": {"kube-apiserver": api_server},
+        "SchedulerConfigs": {"kube-scheduler": scheduler, "final-kube-scheduler": scheduler},
+        "AuditPolicyConfigs": {"audit-policy": b""},
+    }
+    state = {
+        kind: [
+            Resource(name, *(("2", FAILED_AT - 2) if (kind, name) == (changed_kind, changed_id) else ("1", OLD)), spec)
+            for name, spec in named.items()
+        ]
+        for kind, named in specs.items()
+    }
+    return Machine(FAILED.format(controller), StaticPods=[pod("kube-apiserver"), pod("kube-scheduler")], **state)
+
+
+@pytest.mark.parametrize(
+    ("controller", "kind", "name", "what"),
+    [
+        ("k8s.ControlPlaneSchedulerFinalController", "SchedulerConfigs", "kube-scheduler", "of kube-scheduler"),
+        ("k8s.ControlPlaneStaticPodController", "APIServerConfigs", "kube-apiserver", "of kube-apiserver"),
+        ("k8s.RenderConfigsStaticPodController", "AuditPolicyConfigs", "audit-policy", "files of the control plane"),
+    ],
+)
+async def test_control_plane_setting_that_talos_cannot_render_fails_the_gate_at_once(controller, kind, name, what):
+    unmet = await desired_pods(control_plane(controller, kind, name))
+    assert unmet.final
+    assert unmet.seen.startswith(f"Talos cannot render the new configuration {what}: error")
+
+
+async def test_pod_is_compared_with_the_final_resource_where_there_is_one():
+    pods = await desired_pods(control_plane("k8s.OtherController", "SchedulerConfigs", "kube-scheduler"))
+    assert [pod.name for pod in pods] == ["kube-apiserver", "kube-scheduler"]

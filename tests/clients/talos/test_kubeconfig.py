@@ -1,0 +1,62 @@
+"""With an RSA CA, such as kubeadm's, Talos generates an RSA 4096 key for each Kubeconfig call, which takes seconds."""
+
+import asyncio
+
+import pytest
+
+from talos_stacks.clients.talos import Code, TalosError, kubernetes
+from talos_stacks.clients.talos import decode as answers
+from talos_stacks.clients.talos.pool import Fleet
+from tests.clients.talos import machines
+
+
+@pytest.fixture(autouse=True)
+def every_answer_is_late(monkeypatch):
+    monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
+
+
+def fleet_of(cluster, call_timeout=10):
+    return Fleet(cluster.credentials, ports=cluster.ports, call_timeout=call_timeout, attempts=1)
+
+
+async def is_ready(fleet, machine):
+    context = await fleet.kubernetes_context(machine)
+    return (await kubernetes.readyz(machine.address, context, port=fleet.ports.kubernetes, timeout=10)).ready
+
+
+async def test_the_stored_kubeconfig_is_used_while_talos_generates_a_key():
+    async with machines.cluster(1) as cluster, fleet_of(cluster) as fleet:
+        (machine,) = cluster.machines
+        machine.stored_kubeconfig = answers.kubeconfig(machine.kubeconfig)
+        generating = asyncio.Event()
+
+        async def generate_forever():
+            generating.set()
+            await asyncio.Event().wait()
+
+        machine.before = lambda call: generate_forever() if call == "Kubeconfig" else generating.wait()
+
+        assert await is_ready(fleet, machine)
+        fleet.forget_kubernetes(machine)
+        assert await is_ready(fleet, machine)
+        assert machine.calls.count("Kubeconfig") == 1, "polling must not make Talos generate more keys"
+
+
+async def test_a_late_kubeconfig_is_awaited_if_none_is_stored():
+    async with machines.cluster(1) as cluster, fleet_of(cluster) as fleet:
+        (machine,) = cluster.machines
+        queried = asyncio.Event()
+        machine.before = lambda call: queried.wait() if call == "Kubeconfig" else queried.set()
+
+        assert await is_ready(fleet, machine)
+        assert sorted(machine.calls) == ["Get", "Kubeconfig"]
+
+
+async def test_a_machine_that_answers_neither_call_times_out():
+    async with machines.cluster(1) as cluster, fleet_of(cluster, call_timeout=1) as fleet:
+        (machine,) = cluster.machines
+        machine.before = lambda _: asyncio.Event().wait()
+
+        with pytest.raises(TalosError) as caught:
+            await fleet.kubernetes_context(machine)
+        assert caught.value.code is Code.DEADLINE_EXCEEDED

@@ -1,0 +1,25 @@
+"""The migration of node endpoints tells whether it changed the state, which `plan` and `replace` depend on."""
+
+import pulumi
+import pytest
+
+from components.state.endpoint_migration import Ways
+from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.topology import load
+from tests.e2e.support.small import small
+
+
+@pytest.mark.parametrize("is_open", [True, False])
+def test_opening_the_gateway_is_one_migration(is_open, monkeypatch):
+    monkeypatch.setattr(ways, "_WAYS", {})
+    cluster = small("scaleway")
+    cluster["platform"]["talosApi"] = {"open": is_open}
+    topology = load(cluster)
+    address = str(topology.nodes[0].address)
+    applied = {"type": "talos:machine/configurationApply:ConfigurationApply", "inputs": {"node": address}}
+    state = [{**applied, "outputs": {"endpoint": address}}]
+    migration = Ways(topology)
+    result = migration.migrate(pulumi.StateMigrationArgs("urn", state))
+    assert migration.has_migrated is is_open and bool(result) is is_open
+    assert migration.migrate(pulumi.StateMigrationArgs("urn", result.new_state if result else state)) is None
+    assert not migration.has_migrated

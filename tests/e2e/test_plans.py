@@ -1,0 +1,101 @@
+"""`pipelines/run plan` and `apply`, and `replace`, on a stack with imported secrets and on an aged state.
+
+The program runs in an environment that has its dependencies but not the checkout, as `pulumi install` creates it.
+"""
+
+import json
+import shutil
+import sys
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import yaml
+
+from talos_stacks.machinery import generate_secrets
+from talos_stacks.machinery.identity import end_of
+from talos_stacks.machinery.pki import client_certificate
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from tests.e2e.support.aging import client_of, exchange, exported
+from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.pulumi_cli.environments import without_the_checkout
+
+pytestmark = pytest.mark.stack
+
+WORKER = "lab-worker-01"
+BUNDLE = generate_secrets("v1.13")
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    """A cluster of two nodes, created by plan and apply."""
+    folder = tmp_path_factory.mktemp("plans")
+    rehearsal = Rehearsal(folder)
+    shutil.copytree(CHECKOUT / "pipelines", rehearsal.project / "pipelines")
+    (rehearsal.project / ".venv").symlink_to(sys.prefix)
+    project = yaml.safe_load((rehearsal.project / "Pulumi.yaml").read_text())
+    project["runtime"]["options"]["virtualenv"] = str(without_the_checkout(folder / "venv"))
+    (rehearsal.project / "Pulumi.yaml").write_text(yaml.safe_dump(project))
+    rehearsal.topology["nodes"] = [rehearsal.node("lab-controlplane-01"), rehearsal.node(WORKER)]
+    rehearsal.topology["secrets"] = {"importFrom": "machineSecrets"}
+    rehearsal.save()
+    rehearsal.start()
+    try:
+        (folder / "secrets.yaml").write_text(write_secrets_yaml(BUNDLE))
+        rehearsal.command("sh", "-c", f"pulumi config set --secret machineSecrets < {folder}/secrets.yaml")
+        assert "imports the machine secrets" in pipeline(rehearsal, "plan")
+        pipeline(rehearsal, "apply")
+        yield rehearsal
+    finally:
+        rehearsal.down()
+
+
+def pipeline(lab, command):
+    ended = lab.ended(str(lab.project / "pipelines/run"), command, "lab")
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    return ended.stdout + ended.stderr
+
+
+def label_worker(lab, value):
+    lab.patch("worker/90-label.yaml", f"machine:\n  nodeLabels:\n    example.net/planned: {value}\n")
+
+
+def age(lab):
+    issued = datetime.now(UTC) - timedelta(days=366)
+    administrator = client_certificate(BUNDLE.k8s, "system:masters", "admin", now=issued)
+    exchange(lab, client_certificate(BUNDLE.os, now=issued), administrator)
+
+
+def is_renewed(lab):
+    return end_of(client_of(exported(lab)).crt) > datetime.now(UTC) + timedelta(days=364)
+
+
+def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
+    label_worker(lab, "first")
+    lab.topology["versions"]["kubernetes"] = "v1.36.3"  # an upgrade adds dependencies, which the plan must have too
+    lab.write()
+    pipeline(lab, "plan")
+    plans = json.loads((lab.run.project / "plan-lab.json").read_text())["resourcePlans"]
+    assert [plan["steps"] for urn, plan in plans.items() if urn.endswith(":Secrets::machine-secrets")] == [["same"]]
+    pipeline(lab, "apply")
+    configuration = lab.configurations()[WORKER]
+    assert "example.net/planned: first" in configuration and BUNDLE.trustd_token in configuration
+    assert "kubelet:v1.36.3" in configuration
+
+
+def test_apply_renews_an_aged_state_and_changes_only_the_planned_node(lab):
+    age(lab)
+    label_worker(lab, "second")
+    state, configured = exported(lab), len(lab.journal("configuration"))
+    assert "renews a client certificate" in pipeline(lab, "plan")
+    assert exported(lab) == state
+    pipeline(lab, "apply")
+    assert [entry["machine"] for entry in lab.journal("configuration")[configured:]] == [WORKER]
+    assert is_renewed(lab)
+
+
+def test_replace_renews_an_aged_state_first(lab):
+    age(lab)
+    configured = len(lab.journal("configuration"))
+    lab.command(sys.executable, "-m", "talos_stacks.cli", "replace", WORKER, "--yes", "--project", str(lab.project))
+    assert [entry["machine"] for entry in lab.journal("configuration")[configured:]] == [WORKER]
+    assert is_renewed(lab) and lab.steps() == {}

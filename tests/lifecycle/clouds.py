@@ -1,0 +1,62 @@
+"""The lab's OpenStack on the loopback, for servers that are something else's."""
+
+import contextlib
+import json
+import ssl
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.simulator.authority import issue
+from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.machine.http import Answer, Request, WebServer
+from talos_stacks.simulator.openstack.api import Api, services
+from talos_stacks.simulator.openstack.compute import Machine
+
+CREDENTIAL = {"id": "0d5c1f6be2a44d7c8f0f3c9a7b6e5d41", "secret": "hunter2"}
+AUTH = {"identity": {"methods": ["application_credential"], "application_credential": CREDENTIAL}}
+SUBNET, POOL = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (2, 6))
+Stop = Callable[[str], Awaitable[object]]
+
+
+def placed(server: str, port: str, address: str, *, made_with: str = "") -> Things:
+    """A server with its port, and its seat behind a load balancer."""
+    return {
+        server: {"kind": "server", "name": "old", "uses": [port]},
+        port: {"kind": "port", "name": "old", "address": address, "uses": [SUBNET], "made_with": made_with},
+        f"{server}-member": {"kind": "member", "name": "old", "uses": [POOL], "member": [POOL, address, 6443]},
+    }
+
+
+@contextlib.asynccontextmanager
+async def cloud(
+    folder: Path, servers: Mapping[str, Machine], stop: Stop, things: Things | None = None, **changes: Any
+) -> AsyncIterator[tuple[str, list[Request]]]:
+    """Yield who asks, as the provider's configuration has it, and what was asked; `SSL_CERT_FILE` must be its CA.
+
+    Each server has its machine's address, unless ``things`` say what there is.
+    """
+    asked: list[Request] = []
+    there = things if things is not None else {}
+    for server, machine in servers.items() if things is None else ():
+        there |= placed(server, f"{server}-port", machine.describe()["address"])
+
+    @contextlib.contextmanager
+    def change() -> Iterator[Things]:
+        yield there
+
+    async def answer(request: Request) -> Answer:
+        asked.append(request)
+        return await api.answer(request)
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(issue(folder, "127.0.0.1")[1])
+    web = WebServer(answer)
+    listening = await web.listen("127.0.0.1", 0, context)
+    url = f"https://127.0.0.1:{listening.sockets[0].getsockname()[1]}"
+    api = Api(url, "RegionOne", services(servers, stop, change))
+    known = {"auth_url": f"{url}/v3", "region": "RegionOne", "insecure": False, "auth": AUTH}
+    try:
+        yield json.dumps({**known, **changes}), asked
+    finally:
+        web.close()

@@ -1,0 +1,87 @@
+"""Checks before and after a restore, against control planes whose etcd has no leader."""
+
+from argparse import Namespace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from talos_stacks.cli.etcd.restore import _confirm
+from talos_stacks.clients.talos import Client, Code, TalosError, etcd
+from talos_stacks.clients.talos import quorum_loss as remains
+from talos_stacks.clients.talos.members import Etcd
+from talos_stacks.clients.talos.models import ClusterMember
+from talos_stacks.clients.talos.quorum_loss import Remains, Seen
+from talos_stacks.lifecycle.snapshots import restore as restoring
+from talos_stacks.lifecycle.snapshots.database import Database
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.topology import load
+from tests.clients.talos import machines
+from tests.clients.talos.test_conditions import patience
+from tests.topology.stacks import valid
+
+PRE_STAGE = "Failed to run pre stage: error verifying snapshot: invalid database"
+
+
+def fail_before_start(machine):
+    machine.services["etcd"] = ("Failed", False)
+    machine.service_message = PRE_STAGE
+
+
+async def states(cluster, planes):
+    async with patience(cluster).fleet(cluster.credentials) as fleet:
+        return {state.machine.name: state.remains for state in await remains.look(fleet, planes, ())}
+
+
+async def test_control_plane_outside_the_stack_file_is_found_by_discovery(monkeypatch):
+    discovered = [
+        ClusterMember("cp-1", ("127.7.0.1",), is_control_plane=True),
+        ClusterMember("cp-2", ("fd00::2", "127.7.0.2"), is_control_plane=True),
+        ClusterMember("worker", ("127.7.0.3",), is_control_plane=False),
+    ]
+    monkeypatch.setattr(Client, "cluster_members", AsyncMock(return_value=discovered))
+    async with machines.cluster() as cluster:
+        cluster.etcd.members.clear()  # no leader
+        assert await states(cluster, cluster.machines[:1]) == {"cp-1": Remains.HAS_DATA, "cp-2": Remains.HAS_DATA}
+        assert "EtcdMemberList" not in cluster.machines[0].calls
+
+
+@pytest.mark.parametrize(
+    ("healthy", "state", "quorum"), [(False, Remains.HAS_DATA, False), (True, Remains.UNKNOWN, None)]
+)
+async def test_member_that_started_without_quorum_serves_no_status(monkeypatch, healthy, state, quorum):
+    monkeypatch.setattr(Client, "etcd_status", AsyncMock(side_effect=TalosError("cp-1", Code.DEADLINE_EXCEEDED, "")))
+    async with machines.cluster(1) as cluster, patience(cluster).fleet(cluster.credentials) as fleet:
+        cluster.machines[0].services["etcd"] = ("Running", healthy)
+        assert (await remains.of(fleet, cluster.machines[0])).remains is state
+        assert Etcd.of(await etcd.views(fleet, cluster.machines)).has_quorum is quorum
+
+
+async def test_failed_service_without_data_has_no_etcd_and_is_rebooted_not_wiped():
+    async with machines.cluster(1) as cluster:
+        (machine,) = cluster.machines
+        fail_before_start(machine)
+        assert (await etcd.existence([machine], cluster.credentials, patience=patience(cluster))).yes is False
+        async with patience(cluster).fleet(cluster.credentials) as fleet:
+            seen = await remains.of(fleet, machine)
+        machine.before = lambda call: machine.services.update(etcd=("Preparing", False)) if call == "Reboot" else None
+        await restoring.empty([seen], cluster.credentials, patience=patience(cluster))
+    assert "Reboot" in machine.calls and "Reset" not in machine.calls
+
+
+async def test_restore_that_fails_after_the_bootstrap_is_reported_at_once(monkeypatch):
+    monkeypatch.setattr(Client, "etcd_recover", AsyncMock())
+    monkeypatch.setattr(Client, "bootstrap", AsyncMock())
+    async with machines.cluster(1) as cluster:
+        fail_before_start(cluster.machines[0])
+        with pytest.raises(SnapshotError, match=f"cp-1 .*: etcd did not start from the snapshot: {PRE_STAGE}"):
+            await restoring.start(cluster.machines[0], Mock(), cluster.credentials, patience=patience(cluster))
+
+
+@pytest.mark.parametrize("workloads", [True, False])
+def test_confirmation_names_local_volumes(capsys, workloads):
+    topology = load({**valid(), "allowSchedulingOnControlPlanes": workloads})
+    node = topology.controlplanes[0]
+    _confirm(Namespace(snapshot="file", yes=True), Mock(topology=topology), [Seen(node, Remains.HAS_DATA)], Database())
+    question = capsys.readouterr().err
+    assert f"/var (the EPHEMERAL partition) is erased on {node.name}, including local volumes" in question
+    assert ("these control planes run workloads" in question) is workloads

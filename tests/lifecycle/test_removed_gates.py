@@ -1,0 +1,38 @@
+"""Feature gates that stop a Kubernetes upgrade, because the new version does not start with them."""
+
+import pytest
+
+from talos_stacks.clients.talos.kubernetes_images import arguments
+from talos_stacks.kubernetes_removals import removed_in
+from talos_stacks.versions import Contract
+
+
+@pytest.mark.parametrize(
+    ("gate", "minor"),
+    [
+        ("SeccompDefault", 29),
+        ("ExperimentalHostUserNamespaceDefaulting", 30),
+        ("WatchBookmark", 33),
+        ("AllowServiceLBStatusOnNonLB", 35),
+        ("UserNamespacesPodSecurityStandards", 35),
+        ("MemoryManager", 36),
+        ("SidecarContainers", 37),
+    ],
+)
+def test_gate_is_rejected_from_the_version_that_removes_it(gate: str, minor: int) -> None:
+    assert removed_in("kubelet", "feature gate", gate, Contract(1, minor - 1)) is None
+    assert removed_in("kubelet", "feature gate", gate, Contract(1, 37)) == Contract(1, minor)
+
+
+@pytest.mark.parametrize("gate", ["UserNamespacesHostNetworkSupport", "DeclarativeValidationTakeover"])
+def test_gate_that_still_exists_is_accepted(gate: str) -> None:
+    assert removed_in("kube-apiserver", "feature gate", gate, Contract(1, 37)) is None
+
+
+def test_gates_of_a_kubelet_document_are_checked() -> None:
+    (found,) = arguments("kind: KubeletConfig\nconfig: {featureGates: {MemoryManager: true}}\n")
+    assert (found.component, found.name, found.place) == (
+        "kubelet",
+        "MemoryManager",
+        "config.featureGates.MemoryManager",
+    )

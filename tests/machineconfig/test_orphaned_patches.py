@@ -1,0 +1,66 @@
+"""Patches for a node that no stack of the project has, as after it was renamed, are told at its preview."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from talos_stacks.machineconfig.orphaned_patches import strays
+from talos_stacks.topology import load
+from tests.topology.stacks import valid
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """A project with another stack, and patches for a node of each."""
+    for folder in ("node/cp-01", "node/other-01", "zone/west"):
+        (tmp_path / "patches" / folder).mkdir(parents=True)
+    other = valid("three-sites")
+    other["nodes"][0]["name"], other["zones"] = "other-01", {**other["zones"], "west": {}}
+    write(tmp_path, other)
+    return tmp_path
+
+
+def write(project: Path, cluster: object) -> None:
+    (project / "Pulumi.other.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}))
+
+
+def said(project: Path) -> list[str]:
+    return [str(each) for each in strays(load(valid()), project)]
+
+
+def test_a_folder_of_another_stack_is_none_of_nobody(project: Path) -> None:
+    assert said(project) == []
+
+
+def test_a_folder_that_a_renamed_node_left_behind_is_told(project: Path) -> None:
+    (project / "patches/node/cp-01").rename(project / "patches/node/cp-1")
+    (line,) = said(project)
+    assert line.startswith("patches/node/cp-1: no stack has a node called cp-1; call it cp-01")
+
+
+def test_nothing_is_said_beside_a_stack_file_that_cannot_be_read(project: Path) -> None:
+    (project / "patches/node/cp-01").rename(project / "patches/node/cp-1")
+    for broken in ({}, {"name": "half"}, ["no cluster"]):
+        write(project, broken)
+        assert said(project) == []
+    (project / "Pulumi.other.yaml").write_text("config: [")
+    assert said(project) == []
+
+
+@pytest.mark.parametrize("image", ["gpu", "default"])
+def test_a_renamed_copy_of_a_node_is_known_by_its_special_image(image: str, tmp_path: Path) -> None:
+    original, copy = valid(), valid()
+    for cluster, name in ((original, "theirs"), (copy, "mine")):
+        cluster["images"] = {"default": {}, image: {"extensions": ["siderolabs/amdgpu"]}}
+        cluster["nodes"][-1] |= {"name": name, "image": image}
+    write(tmp_path, original)
+    (tmp_path / "patches/node/theirs").mkdir(parents=True)
+    (tmp_path / "patches/node/theirs/70-driver.yaml").touch()
+    warning = (
+        "patches/node/theirs: does not apply to mine of demo, which has the same image gpu; copy it to"
+        " patches/node/mine, or put only a .gitkeep there if that node needs none of it"
+    )
+    assert [str(each) for each in strays(load(copy), tmp_path)] == ([warning] if image == "gpu" else [])
+    (tmp_path / "patches/node/mine").mkdir()
+    assert strays(load(copy), tmp_path) == ()

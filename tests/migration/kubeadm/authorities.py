@@ -1,0 +1,48 @@
+"""The PKI directory of a kubeadm cluster that does not exist, as texts by name."""
+
+import io
+import tarfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+from talos_stacks.machinery.pem import read_key, write_key
+from talos_stacks.migration.kubeadm.pki import CAS
+from tests.machinery.test_importing import authority
+
+TOKEN = "abcdef.0123456789abcdef"
+
+
+def public(key: str) -> str:
+    """The public half of a private key, as kubeadm writes sa.pub."""
+    return read_key(key).public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+def pki() -> dict[str, str]:
+    """New CAs and keys, each under the name of its file."""
+    files: dict[str, str] = {}
+    for name in CAS.values():
+        pair = authority(rsa.generate_private_key(65537, 2048))
+        files |= {f"{name}.crt": pair.crt, f"{name}.key": pair.key}
+    signer = write_key(rsa.generate_private_key(65537, 2048))
+    return {**files, "sa.key": signer, "sa.pub": public(signer)}
+
+
+def write(files: Mapping[str, str], folder: Path) -> None:
+    """Write texts into a folder."""
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+def packed(files: Mapping[str, str]) -> bytes:
+    """The same as a tar, as a control plane sends it."""
+    found = io.BytesIO()
+    with tarfile.open(fileobj=found, mode="w:gz") as archive:
+        for name, text in files.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(text.encode())
+            archive.addfile(member, io.BytesIO(text.encode()))
+    return found.getvalue()

@@ -1,0 +1,172 @@
+"""The virtual machines in a state of OpenTofu, by their ids. What no state has is to be filled in."""
+
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from talos_stacks.cli.main import main
+from tests.migration.talos.clusters import MACHINES, NAME, SHAPES, VIP_ON_DHCP, Shape, configurations
+
+TEXTS = configurations(SHAPES["addresses_and_a_vip"])
+_ID = "6f2c1d7e-5b0a-4c3e-9a41-{}{:011}"
+Resources = dict[str, list[dict[str, Any]]]
+
+
+def identity(kind: str, name: str) -> str:
+    """Return the id of something that a machine has, another one for each kind."""
+    return _ID.format(kind, list(MACHINES).index(name))
+
+
+def imported(
+    resources: Resources, tmp_path: Path, capsys: pytest.CaptureFixture[str], texts: Mapping[str, str] = TEXTS
+) -> dict[str, Any]:
+    """Import a state with these resources by type; return what is said, with the topology as ``cluster``."""
+    applied = [{"node": MACHINES[name][0], "machine_configuration": text} for name, text in texts.items()]
+    state = [
+        {"type": kind, "name": "this", "instances": [{"attributes": each} for each in several]}
+        for kind, several in {**resources, "talos_machine_configuration_apply": applied}.items()
+    ]
+    (tmp_path / "state.json").write_text(json.dumps({"version": 4, "resources": state}))
+    asked = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt", "--output", "json"]
+    code = main(asked)
+    said = capsys.readouterr()
+    assert code == 2, said.err
+    found: dict[str, Any] = json.loads(said.out)
+    changes = {change["path"] for node in found["differences"] for change in node["changes"]}
+    # These machines say which disk they have by its serial number, and the platform's patch by its place.
+    assert changes <= {"machine.install.disk", "machine.install.diskSelector.serial"}
+    cluster = yaml.safe_load(found["files"]["Pulumi.imported.yaml"])["config"]["talos-stacks:cluster"]
+    return {**found, "cluster": cluster, "nodes": {node["name"]: node for node in cluster["nodes"]}}
+
+
+def test_virtual_machines_of_proxmox(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    vms = [
+        {
+            "vm_id": 500 + number,
+            "node_name": "pve2" if name == "worker-1" else "pve1",
+            "name": name,
+            "bios": "ovmf",
+            "cpu": [{"cores": 4, "type": "host"}],
+            "memory": [{"dedicated": 8192}],
+            "disk": [{"interface": "scsi0", "size": 40, "datastore_id": "ceph"}],
+            "network_device": [{"bridge": "vmbr1", "vlan_id": 20}],
+        }
+        for number, name in enumerate(TEXTS)
+    ]
+    found = imported({"proxmox_virtual_environment_vm": vms}, tmp_path, capsys)
+    expected = {"kind": "proxmox", "endpoint": None, "host": "pve1", "datastore": "ceph", "bridge": "vmbr1", "vlan": 20}
+    assert found["cluster"]["platform"] == expected and found["blanks"] == ["platform.endpoint"]
+    assert [(node["vmId"], node["adopt"], node.get("host")) for node in found["nodes"].values()] == [
+        (500, True, None),
+        (501, True, None),
+        (502, True, "pve2"),
+    ]
+
+
+def test_servers_of_openstack(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    network, subnet, volume = (_ID.format(kind, 0) for kind in "789")
+    servers = [
+        {
+            "id": identity("1", name),
+            "name": name,
+            "region": "RegionOne",
+            "availability_zone": "nova",
+            "flavor_name": "m1.large",
+            "access_ip_v4": address,
+            "network": [{"fixed_ip_v4": address, "port": "", "uuid": network}],
+            "block_device": [{"destination_type": "volume", "volume_size": 40}] if name == "worker-1" else [],
+        }
+        for name, (address, _) in MACHINES.items()
+    ]
+    ports: list[dict[str, Any]] = [
+        {
+            "id": identity("2", name),
+            "network_id": network,
+            "all_fixed_ips": [address],
+            "fixed_ip": [{"subnet_id": subnet, "ip_address": address}],
+        }
+        for name, (address, _) in MACHINES.items()
+        if name != "cp-2"
+    ]
+    vip = {"id": _ID.format("4", 0), "network_id": network, "all_fixed_ips": ["10.1.0.10"], "fixed_ip": []}
+    ports.append(vip)
+    resources: Resources = {
+        "openstack_compute_instance_v2": servers,
+        "openstack_networking_port_v2": ports,
+        "openstack_compute_volume_attach_v2": [{"instance_id": identity("1", "worker-1"), "volume_id": volume}],
+    }
+    found = imported(resources, tmp_path, capsys, configurations(VIP_ON_DHCP))
+    assert found["cluster"]["platform"] == {
+        "kind": "openstack",
+        "authUrl": None,
+        "region": "RegionOne",
+        "applicationCredential": None,
+        "network": {"id": network, "subnet": subnet},
+        "vipPort": vip["id"],
+    }
+    assert found["cluster"]["network"]["vip"] == "10.1.0.10"
+    assert {name: (node["adopt"], node["port"]) for name, node in found["nodes"].items()} == {
+        "cp-1": (identity("1", "cp-1"), identity("2", "cp-1")),
+        "cp-2": (identity("1", "cp-2"), None),
+        "worker-1": (identity("1", "worker-1"), identity("2", "worker-1")),
+    }
+    assert found["nodes"]["worker-1"]["bootVolume"] == {"size": 40}
+    of_platform = ["platform.authUrl", "platform.applicationCredential"]
+    assert found["blanks"] == ["network.gateway", *of_platform, "nodes[1].port", "nodes[2].volumes"]
+    file = found["files"]["Pulumi.imported.yaml"]
+    assert f"openstack port list --server {identity('1', 'cp-2')}" in file and f"as adopt, its id: {volume}" in file
+
+
+def test_instances_of_scaleway(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    project, network = (_ID.format(kind, 0) for kind in "78")
+    servers = [
+        {
+            "id": f"fr-par-1/{identity('1', name)}",
+            "name": name,
+            "type": "PRO2-XS",
+            "zone": "fr-par-1",
+            "project_id": project,
+            "root_volume": [{"size_in_gb": 20, "volume_type": "sbs_volume"}],
+            "additional_volume_ids": [],
+            "private_network": [{"pn_id": f"fr-par/{network}", "pnic_id": f"fr-par-1/{identity('2', name)}"}],
+            "private_ips": [{"id": identity("3", name), "address": address}],
+        }
+        for name, (address, _) in MACHINES.items()
+    ]
+    resources: Resources = {
+        "scaleway_instance_server": servers,
+        "scaleway_vpc_public_gateway_ip": [{"address": "203.0.113.10"}],
+    }
+    found = imported(resources, tmp_path, capsys, configurations(Shape(own=(NAME,))))
+    assert found["cluster"]["platform"] == {
+        "kind": "scaleway",
+        "project": project,
+        "zone": "fr-par-1",
+        "privateNetwork": network,
+        "gateway": {"address": "203.0.113.10"},
+    }
+    assert found["blanks"] == []
+    for name, node in found["nodes"].items():
+        assert node["adopt"] == {
+            "id": identity("1", name),
+            "privateNic": identity("2", name),
+            "address": identity("3", name),
+        }
+
+
+def test_a_state_without_the_machines_is_said(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    applied = [{"attributes": {"node": "10.1.0.11", "machine_configuration": TEXTS["cp-1"]}}]
+    resources = [{"type": "talos_machine_configuration_apply", "name": "this", "instances": applied}]
+    (tmp_path / "state.json").write_text(json.dumps({"resources": resources}))
+    asked = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt"]
+    assert main(asked) == 1
+    assert "has none of openstack_compute_instance_v2, " in capsys.readouterr().err
+    other = {"name": "bastion", "access_ip_v4": "10.1.0.9"}
+    resources.append({"type": "openstack_compute_instance_v2", "name": "bastion", "instances": [{"attributes": other}]})
+    (tmp_path / "state.json").write_text(json.dumps({"resources": resources}))
+    assert main(asked) == 1
+    assert "no openstack_compute_instance_v2 with the name or address of cp-1" in capsys.readouterr().err

@@ -1,0 +1,75 @@
+"""Image pulls that fail, and the garbage collection of pulled images."""
+
+import asyncio
+
+import pytest
+from grpclib import GRPCError, Status
+from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI, NS_SYSTEM
+from talos_stacks.clients.talos.gen.machine_pb2 import ImagePullRequest
+
+from talos_stacks.simulator.machine import image_gc
+from talos_stacks.simulator.machine.api import images
+from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
+from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.test_apply import of_version
+from tests.simulator.machine.test_upgrade import NEXT, pull, request_of
+
+
+async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
+    machine = await of_version(lab, "v1.13.9")
+    request = ImagePullRequest(namespace=NS_CRI, reference="registry.k8s.io/kube-apiserver:v1.34.99")
+    with pytest.raises(GRPCError, match=r"error pulling image: .*v1\.34\.99: not found") as error:
+        await lab.call(machine, "ImagePull", request)
+    assert error.value.status is Status.NOT_FOUND
+
+
+async def test_pull_is_retried_silently_until_the_registry_answers(lab: Lab) -> None:
+    machine = await of_version(lab, "v1.13.9")
+    lab.faults.set(machine.name, "registry-unreachable")
+    with lab.clock.held():
+        pulling = asyncio.create_task(pull(lab, machine, NEXT))
+        await until(lambda: lab.events("pull-failed"), "a failed attempt")
+        assert not pulling.done()
+        lab.faults.clear(machine.name)
+    assert "@sha256:" in await pulling
+
+
+@pytest.mark.parametrize(("version", "retried"), [("v1.13.9", True), ("v1.14.1", False)])
+async def test_pull_from_an_unreachable_registry_fails_after_the_retries_of_the_version(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch, version: str, retried: bool
+) -> None:
+    monkeypatch.setattr(images, "_RETRY_FOR", 120.0)
+    machine = await of_version(lab, version)
+    lab.faults.set(machine.name, "registry-unreachable")
+    with pytest.raises(GRPCError, match="i/o timeout") as error:
+        await pull(lab, machine, NEXT)
+    assert error.value.status is Status.UNKNOWN
+    assert (len(lab.events("pull-failed")) > 1) is retried
+
+
+async def test_unused_installer_is_deleted_after_the_grace_period_even_if_pulled_again(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(image_gc, "INTERVAL", 1e9)  # only this test sweeps
+    machine = await of_version(lab, "v1.13.9")
+    assert machine.session
+    kubelet, pod_image = machine.session.settings.machine["kubelet"]["image"], "registry.k8s.io/pause:3.10"
+    await pull(lab, machine, kubelet)
+    await pull(lab, machine, pod_image, NS_CRI)
+    collector = ImageCollector(machine.session)
+    for _ in range(GRACE_SWEEPS):
+        await pull(lab, machine, NEXT)
+        collector.sweep()
+    assert not lab.events("image-deleted")
+    collector.sweep()
+    with pytest.raises(GRPCError, match="not found in containerd store"):
+        await lab.stream(machine, "LifecycleService/Upgrade", request_of(NEXT))
+    assert {(NS_SYSTEM, kubelet), (NS_CRI, pod_image)} <= machine.images
+
+
+async def test_running_machine_collects_images_by_itself(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(image_gc, "INTERVAL", 1.0)
+    machine = await of_version(lab, "v1.13.9")
+    await pull(lab, machine, NEXT)
+    await until(lambda: lab.events("image-deleted"), "the deletion")
+    assert (NS_SYSTEM, NEXT) not in machine.images

@@ -1,0 +1,41 @@
+"""The addresses of a simulated kubelet: Talos takes the first of each family, in the order of its subnets."""
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from talos_stacks.simulator.machine.services.kubelet import node, node_ips
+from talos_stacks.simulator.machine.settings import Settings
+
+OWN = ("10.5.0.11", "fd00:5::11", "10.20.0.11", "fd00:5::5")
+
+
+def session(subnets: list[str], services: list[str]) -> Any:
+    machine = {"kubelet": {"nodeIP": {"validSubnets": subnets}}}
+    return SimpleNamespace(
+        addresses=OWN, settings=Settings(({"machine": machine, "cluster": {"network": {"serviceSubnets": services}}},))
+    )
+
+
+@pytest.mark.parametrize(
+    ("subnets", "chosen"),
+    [
+        (["10.5.0.0/24", "fd00:5::11/128"], ["10.5.0.11", "fd00:5::11"]),
+        (["fd00:5::11/128", "10.5.0.0/24"], ["fd00:5::11", "10.5.0.11"]),
+        (["fd00:5::/64", "!fd00:5::5/128"], ["fd00:5::11"]),
+        (["!fd00:5::5/128", "fd00:5::/64"], ["fd00:5::5"]),
+        ([], ["fd00:5::5", "10.5.0.11"]),
+    ],
+)
+def test_it_has_the_first_of_each_family_in_the_order_of_the_subnets(subnets: list[str], chosen: list[str]) -> None:
+    assert node_ips(session(subnets, ["fd00:96::/112", "10.96.0.0/12"])) == chosen
+
+
+def test_its_node_has_the_taints_of_the_configuration() -> None:
+    taint = {"key": "CriticalAddonsOnly", "value": "true", "effect": "NoSchedule"}
+    worker: Any = session([], ["10.96.0.0/12"])
+    worker.settings.machine["kubelet"]["extraConfig"] = {"registerWithTaints": [taint]}
+    worker.hostname, worker.entry = "system-01", SimpleNamespace(version="v1.13.9")
+    worker.machine = SimpleNamespace(hardware=SimpleNamespace(architecture="amd64"))
+    assert node(worker)["spec"]["taints"] == [taint]

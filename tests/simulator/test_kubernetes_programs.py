@@ -1,0 +1,96 @@
+"""The lab takes each Kubernetes minor version from one folder: on PATH, released, or built."""
+
+import os
+
+import pytest
+
+from talos_stacks.pulumi_cli.tools import ToolError, cache
+from talos_stacks.simulator.tools.kubernetes import (
+    KUBEADM,
+    MINORS,
+    PROGRAMS,
+    built,
+    home,
+    nearest,
+    programs,
+    version,
+    version_in,
+)
+from talos_stacks.simulator.tools.kubernetes.__main__ import main
+from talos_stacks.versions import Contract
+from tests.pulumi_cli.test_tools import script
+
+V33, V34, V35 = (Contract(1, minor) for minor in (33, 34, 35))
+
+
+@pytest.fixture
+def path(tmp_path, monkeypatch):
+    """Two empty folders on PATH, and an empty cache."""
+    folders = tmp_path / "first", tmp_path / "second"
+    monkeypatch.setenv("PATH", os.pathsep.join(map(str, folders)))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    return folders
+
+
+def install(folder, release, names=PROGRAMS):
+    for name in names:
+        script(folder / name, f"echo {release}" if name == KUBEADM else f"echo Kubernetes {release}")
+    return folder
+
+
+@pytest.mark.parametrize(("wanted", "runs"), [(V35, V35), (V33, V33), (Contract(1, 36), V35), (Contract(1, 30), V33)])
+def test_nearest_minor_version_runs(wanted, runs):
+    assert nearest(wanted) == runs
+    assert version(runs).startswith(f"{runs}.")
+
+
+def test_two_minor_versions_are_found_on_path_at_once(path):
+    first, second = install(path[0], "v1.34.3"), install(path[1], "v1.33.4+vendor")
+    assert (programs(V34, print), programs(V33, print)) == (first, second)
+    assert (built("v1.34.9"), built("v1.33.0"), built("v1.35.4")) == (first, second, None)
+    assert (version_in(first), version_in(second)) == ("v1.34.3", "v1.33.4")
+
+
+def test_path_comes_before_a_cached_release_and_that_before_a_build(path):
+    assert install(home(V34), version(V34)) == programs(V34, print)
+    release = install(cache() / "released/kubernetes-1.34.3/bin", "v1.34.3")
+    assert programs(V34, print) == built("v1.34.0") == release
+    assert install(path[1], "v1.34.1") == programs(V34, print)
+
+
+def test_folder_with_mixed_minor_versions_is_skipped(path):
+    install(path[0], "v1.34.3")
+    install(path[0], "v1.33.4", PROGRAMS[-1:])
+    assert built("v1.34.3") is None and built("v1.33.4") is None
+
+
+def test_kubeadm_must_be_in_the_same_folder(path):
+    without = install(path[0], "v1.34.3")
+    complete = install(path[1], "v1.34.1", (*PROGRAMS, KUBEADM))
+    assert (programs(V34, print), programs(V34, print, KUBEADM)) == (without, complete)
+
+
+@pytest.mark.parametrize("minor", MINORS, ids=str)
+def test_missing_minor_version_is_built_from_its_pins(path, minor):
+    script(path[0] / "go", 'while [ "$1" != -o ]; do shift; done\necho "$PWD $*" > "$2"')
+    folder = programs(minor, print, KUBEADM)
+    assert folder == home(minor) == built(version(minor))
+    for name in (*PROGRAMS, KUBEADM):
+        pins, *arguments = (folder / name).read_text().split()
+        assert pins.endswith(f"kubernetes/{minor}") and arguments[-1] == f"k8s.io/kubernetes/cmd/{name}"
+
+
+def test_missing_go_names_the_programs_to_install(path):
+    with pytest.raises(ToolError, match=r"no folder on PATH has kube-apiserver, .* of Kubernetes v1\.35, and Go"):
+        programs(V35, print)
+
+
+def test_program_without_a_version_is_reported(path):
+    with pytest.raises(ToolError, match="kube-apiserver does not print its version; remove it"):
+        version_in(install(path[0], "unknown"))
+
+
+def test_command_prints_folders_and_rejects_an_unknown_minor_version(path, capsys):
+    folder = install(path[0], "v1.34.3", (*PROGRAMS, KUBEADM))
+    assert main(["v1.34", "v1.20"]) == 2
+    assert capsys.readouterr() == (f"{folder}\n", "the lab has no Kubernetes v1.20; choose from v1.35, v1.34, v1.33\n")

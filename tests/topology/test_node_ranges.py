@@ -1,0 +1,88 @@
+"""Nodes in short and in full, each place still told by the line that it has in the file."""
+
+from copy import deepcopy
+from typing import Any
+
+import pytest
+
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.simulator.stackfile import read
+from talos_stacks.topology import load
+from talos_stacks.topology.node_ranges import in_full
+from tests.topology.stacks import ROOT, cluster
+
+FILE = ROOT / "tests/topology/valid/roles-and-ranges.yaml"
+
+
+def test_a_range_is_machines_one_after_the_other_and_one_of_them_can_differ() -> None:
+    topology = load(cluster(FILE))
+    assert len(topology.workers) == 41
+    names = [node.name for node in topology.workers]
+    assert names[:2] == ["worker-01", "worker-02"] and names[-3:] == ["worker-40", "gpu-09", "gpu-10"]
+    assert "worker-07" not in names and [node.name for node in topology.retiring] == ["worker-07"]
+    last = topology.node("worker-40")
+    assert (str(last.address), last.vm_id, last.host) == ("10.0.1.140", 1040, "pve1")  # type: ignore[attr-defined]
+    assert topology.place_of(last) == ("nodes", 3)
+
+
+def test_addresses_of_other_links_count_up_too_but_for_those_that_all_machines_have() -> None:
+    links: dict[str, dict[str, Any]] = {
+        "eth1": {"addresses": ["10.20.0.9/24"], "vlans": [{"id": 30, "addresses": ["fd00:3::9/64"]}]},
+        "dummy0": {"dummy": True, "addresses": ["169.254.20.10/32"]},
+        "eth2": {"routes": [{"to": "10.21.0.0/16", "via": "10.20.0.1"}], "addresses": "10.22.0.9/24"},
+    }
+    nodes = in_full({"nodes": [{"name": "w", "count": 2, "address": "10.0.0.1", "otherLinks": links}]}).cluster["nodes"]
+    assert nodes[0]["otherLinks"] == links
+    assert nodes[1]["otherLinks"] == {
+        "eth1": {"addresses": ["10.20.0.10/24"], "vlans": [{"id": 30, "addresses": ["fd00:3::a/64"]}]},
+        "dummy0": links["dummy0"],
+        "eth2": {**links["eth2"], "addresses": "10.22.0.10/24"},
+    }
+
+
+def test_a_node_is_what_it_says_then_what_its_zone_says_then_its_role() -> None:
+    gpu = load(cluster(FILE)).node("gpu-09")
+    assert (gpu.image, gpu.cores, gpu.memory, gpu.host) == ("gpu", 16, 32768, "pve2")  # type: ignore[attr-defined]
+
+
+def test_a_role_of_ones_own_gives_labels_and_taints() -> None:
+    plan = make_plan(cluster(FILE), patches=ROOT / "patches")
+    texts = {node.name: "\n".join(patch.text for patch in plan.patches[node.name]) for node in plan.topology.nodes}
+    assert 'nodeLabels: {"example.net/gpu": "a100"}' in texts["gpu-09"]
+    assert '{"key": "example.net/gpu", "value": "present", "effect": "NoSchedule"}' in texts["gpu-09"]
+    assert '{"key": "example.net/slow", "effect": "PreferNoSchedule"}' in texts["gpu-09"]
+    assert "registerWithTaints" not in texts["worker-01"]
+
+
+@pytest.mark.parametrize(
+    ("place", "in_file"),
+    [
+        (("nodes", 3, "address"), ("nodes", 3, "address")),
+        (("nodes", 9, "retire"), ("nodes", 4, "retire")),
+        (("nodes", 9, "cores"), ("nodes", 3, "cores")),
+        (("nodes", 43, "memory"), ("zones", "rack-2", "nodes", "memory")),
+        (("nodes", 44, "image"), ("roles", "gpu", "nodes", "image")),
+        (("nodes", 44), ("nodes", 5)),
+        (("network", "vip"), ("network", "vip")),
+    ],
+)
+def test_every_value_is_found_again_in_the_file(place: tuple[Any, ...], in_file: tuple[Any, ...]) -> None:
+    assert in_full(cluster(FILE)).in_file(place) == in_file
+
+
+def test_the_lab_has_a_machine_for_each(tmp_path: Any) -> None:
+    (tmp_path / "Pulumi.demo.yaml").write_text(FILE.read_text())
+    stack = read("demo", tmp_path)
+    assert len(stack.nodes) == 45 and stack.control_planes == ["10.0.0.101", "10.0.0.102", "10.0.0.103"]
+
+
+@pytest.mark.parametrize("raw", [None, [], {}, {"nodes": None}, {"nodes": [None, 3, "x", {"name": [1]}]}])
+def test_what_is_no_list_of_nodes_is_left_to_who_refuses_it(raw: Any) -> None:
+    result = in_full(deepcopy(raw))
+    assert (result.cluster, result.faults) == (raw, ())
+
+
+def test_invalid_count_is_reported_and_its_entry_is_kept():
+    result = in_full({"nodes": [None, {"name": "worker", "count": []}]})
+    assert result.cluster == {"nodes": [None, {"name": "worker"}]}
+    assert [str(fault).partition(":")[0] for fault in result.faults] == ["nodes[1].count"]

@@ -1,0 +1,179 @@
+"""``python -m tools.bench.snapshot``: time an etcd snapshot against `talosctl etcd snapshot`, from the same server."""
+
+import argparse
+import asyncio
+import contextlib
+import ipaddress
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
+
+from talos_stacks.cli import running_configs as running
+from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.create import take
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
+from talos_stacks.simulator.machine.pki import Authority
+from tools import ROOT
+from tools.bench.processes import CommandError
+from tools.bench.sections import replace_section
+from tools.bench.snapshot_server import serving
+
+BEGIN, END = "<!-- snapshot: written by make bench -->", "<!-- end of snapshot -->"
+TALOSCTL = "`talosctl etcd snapshot`"
+TRANSFER = "download, hash check, encryption and write"
+COMMAND = "`talos-stacks etcd snapshot`, with the start of Python"
+_OWN_ADDRESS = "127.99.0.11"
+
+
+@dataclass(frozen=True)
+class Target:
+    """A control plane, and the talosconfig for it."""
+
+    address: str
+    talosconfig: Path
+    name: str = "controlplane"
+
+
+class Downloads:
+    """The three ways to take a snapshot of one target into a folder. Each raises CommandError or SnapshotError."""
+
+    def __init__(self, target: Target, folder: Path) -> None:
+        """Write a stack file with the target as its only node."""
+        self.size = 0
+        self._target, self._folder = target, folder
+        self._recipient = keys.recipient_of(keys.new_identity())
+        prefix = 24 if ipaddress.ip_address(target.address).version == 4 else 64
+        node = {
+            "name": target.name,
+            "role": "controlplane",
+            "address": target.address,
+            "installDisk": "/dev/disk/by-id/unused",
+        }
+        cluster = {
+            "name": "bench",
+            "versions": {"talos": "v1.13.9", "kubernetes": "v1.35.0", "contract": "v1.13"},
+            "network": {"nodes": str(ipaddress.ip_network((target.address, prefix), strict=False))},
+            "platform": {"kind": "bare-metal"},
+            "backup": {"recipients": [self._recipient], "to": "."},
+            "nodes": [node],
+        }
+        (folder / "patches").mkdir()
+        (folder / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+        (folder / "Pulumi.bench.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}))
+
+    def talosctl(self) -> None:
+        """Run talosctl, which writes the snapshot in plaintext."""
+        address, file = self._target.address, self._folder / "talosctl.db"
+        self._run("talosctl", "--endpoints", address, "--nodes", address, "etcd", "snapshot", str(file))
+        file.unlink()
+
+    def transfer(self) -> None:
+        """Take the snapshot in this process, whose modules are loaded already."""
+        credentials, place = running.talosconfig(self._target.talosconfig), Place(".", self._folder)
+        taken = take("bench", [self._target], credentials, place, [self._recipient], patience=Patience(), name="own")
+        self.size = asyncio.run(taken).size
+        (self._folder / "own").unlink()
+
+    def command(self) -> None:
+        """Run the whole command."""
+        file = self._folder / "command.db.age"
+        stack = ("--project", str(self._folder), "--stack", "bench")
+        self._run(sys.executable, "-m", "talos_stacks.cli", "etcd", "snapshot", *stack, "--out", str(file))
+        file.unlink()
+
+    def _run(self, *command: str) -> None:
+        full = [*command, "--talosconfig", str(self._target.talosconfig)]
+        result = subprocess.run(full, cwd=ROOT, capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise CommandError(f"{' '.join(full)} exited with {result.returncode}:\n{result.stderr}")
+
+
+def measure(downloads: Downloads, rounds: int) -> dict[str, float]:
+    """Return the median seconds of each way. They alternate, so that load affects all alike; round 0 warms up."""
+    ways = {TALOSCTL: downloads.talosctl, TRANSFER: downloads.transfer, COMMAND: downloads.command}
+    seconds = [{name: _seconds(download) for name, download in ways.items()} for _ in range(rounds + 1)]
+    return {name: statistics.median(round_[name] for round_ in seconds[1:]) for name in ways}
+
+
+def _seconds(download: Callable[[], None]) -> float:
+    start = time.perf_counter()
+    download()
+    return time.perf_counter() - start
+
+
+def table(seconds: dict[str, float], size: int, source: str) -> str:
+    """Return the results as Markdown, with the load of this computer."""
+    rows = [f"| {name} | {value:.2f} s | {value / seconds[TALOSCTL]:.2f} |" for name, value in seconds.items()]
+    setting = f"{size / 1e6:.0f} MB from {source}; {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}."
+    return "\n".join([setting, "", "| | median | times talosctl |", "| --- | ---: | ---: |", *rows])
+
+
+@contextlib.contextmanager
+def _own_target(folder: Path, size: int) -> Iterator[Target]:
+    ca, file = generate_secrets("v1.13").os, folder / "talosconfig"
+    file.write_text(talosconfig("bench", ca.crt, client_certificate(ca, "os:etcd:backup")))
+    with serving(_OWN_ADDRESS, Authority(ca.crt.encode(), ca.key.encode()), size):
+        yield Target(_OWN_ADDRESS, file)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Measure, and print the results. Return 1 if a download fails."""
+    parser = _parser()
+    options = parser.parse_args(arguments)
+    if bool(options.talosconfig) != bool(options.node):
+        parser.error("--talosconfig and --node go together")
+    if options.rounds < 1 or options.megabytes < 1:
+        parser.error("--rounds and --megabytes must be 1 or more")
+    if not shutil.which("talosctl"):
+        sys.stdout.write("talosctl is not on PATH, so snapshots are not measured\n")
+        return 0
+    try:
+        results = _results(options)
+    except (CommandError, SnapshotError, CliError, OSError) as error:
+        sys.stderr.write(f"{error}\n")
+        return 1
+    sys.stdout.write(f"{results}\n")
+    if options.output:
+        replace_section(options.output, BEGIN, END, results)
+    return 0
+
+
+def _results(options: argparse.Namespace) -> str:
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        if options.node:
+            target, source = Target(str(options.node), options.talosconfig.resolve()), "a real control plane"
+        else:
+            target = stack.enter_context(_own_target(folder, options.megabytes * 10**6))
+            source = "the benchmark's server"
+        downloads = Downloads(target, folder)
+        return table(measure(downloads, options.rounds), downloads.size, source)
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="tools.bench.snapshot", description=__doc__)
+    parser.add_argument(
+        "--megabytes", type=int, default=60, help="size of the built-in server's snapshot (default: 60)"
+    )
+    parser.add_argument("--rounds", type=int, default=5, help="downloads of each kind (default: 5)")
+    parser.add_argument("--talosconfig", type=Path, metavar="FILE", help="credentials for --node")
+    parser.add_argument("--node", type=ipaddress.ip_address, metavar="ADDRESS", help="measure this real control plane")
+    parser.add_argument("--output", type=Path, metavar="FILE", help="also write the results into this Markdown file")
+    return parser
+
+
+if __name__ == "__main__":
+    sys.exit(main())
