@@ -22,10 +22,10 @@ from talos_stacks.migration.kubeadm.preflight import (
     Plan,
     Report,
     Severity,
+    cures,
     preflight,
     read_token,
 )
-from talos_stacks.migration.kubeadm.preflight import remediations as cures
 
 _FOUND = 2
 _EVIDENCE = r"""
