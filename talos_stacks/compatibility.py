@@ -7,19 +7,19 @@ from talos_stacks.versions import Contract, Version, read_version
 
 @dataclass(frozen=True)
 class Support:
-    """What one Talos minor version takes."""
+    """The versions that one Talos minor version supports."""
 
     kubernetes_from: Contract
     kubernetes_to: Contract
     upgrade_from: Contract
-    """The oldest Talos minor version that can be upgraded to this one in a step."""
+    """The oldest Talos minor version that can be upgraded directly to this one."""
 
 
 def _v1(minor: int) -> Contract:
     return Contract(1, minor)
 
 
-# Source: the package compatibility of Talos's machinery.
+# Source: Talos's pkg/machinery/compatibility.
 SUPPORT: dict[Contract, Support] = {
     _v1(10): Support(_v1(28), _v1(33), _v1(8)),
     _v1(11): Support(_v1(29), _v1(34), _v1(9)),
@@ -35,77 +35,81 @@ ETCD: dict[Contract, Contract] = {
     _v1(13): Contract(3, 6),
     _v1(14): Contract(3, 7),
 }
-# Source: the etcd that kubeadm gives each Kubernetes where nobody names another (its constants).
+# Source: kubeadm's default etcd for each Kubernetes version (its constants package).
 ETCD_OF_KUBEADM: dict[Contract, Contract] = {
     **dict.fromkeys(map(_v1, range(28, 34)), Contract(3, 5)),
     **dict.fromkeys(map(_v1, range(34, 37)), Contract(3, 6)),
 }
 ENCRYPTION_IN_STEPS = _v1(14)
-"""The first Talos whose API servers can read Secrets with a key before they write with it."""
+"""The first Talos version whose API servers can read Secrets with a key before they write with it."""
 OLDEST_TALOS = min(SUPPORT)
 NEWEST_TALOS = max(SUPPORT)
 
 OLDEST_CONTRACT = _v1(0)
 
 
-def refusal(running: str, wanted: str) -> str:
-    """Return why a machine that runs one release cannot be given the other, empty where it can.
+def refusal(running: str, target: str) -> str:
+    """Return why a node cannot go from one Talos version to another, or "" if it can.
 
-    Talos's installers let pass a little more; its documentation tests neighbouring minor versions only, and one down is
-    the furthest that an installer lets pass. What is no version, such as a build of somebody's own, is not judged.
+    The Talos installer accepts slightly more, but only adjacent minor versions are tested upstream, and it rejects
+    larger downgrades. A version that cannot be parsed, such as a custom build, is accepted.
     """
-    old, new = read_version(running), read_version(wanted)
+    old, new = read_version(running), read_version(target)
     if old is None or new is None:
         return ""
     if old.major == new.major and abs(new.minor - old.minor) <= 1:
         return ""
     if new < old:
-        return f"it runs {running}, and goes back one minor version at most"
+        return f"cannot downgrade by more than one minor version: the node runs {running}"
     following = Contract(old.major, old.minor + 1)
-    return f"it runs {running}, and goes up one minor version at a time: to the newest {following} first"
+    return _skipped_minor("the node", running, following)
 
 
-def kubernetes_refusal(running: str, wanted: str) -> str:
-    """Return why what runs one version of Kubernetes cannot be given the other, empty where it can.
+def kubernetes_refusal(running: str, target: str) -> str:
+    """Return why a cluster cannot go from one Kubernetes version to another, or "" if it can.
 
-    What is no version is not judged.
+    A version that cannot be parsed is accepted.
     """
-    old, new = read_version(running), read_version(wanted)
+    old, new = read_version(running), read_version(target)
     if old is None or new is None or old.contract == new.contract:
         return ""
     if new < old:
-        return f"it runs {running}, and what etcd holds cannot be taken back: stay at {old.contract} or newer"
+        return f"cannot downgrade Kubernetes: the cluster runs {running}. Stay on {old.contract} or newer"
     following = Contract(old.major, old.minor + 1)
     if new.contract == following:
         return ""
-    return f"it runs {running}, and goes up one minor version at a time: to the newest {following} first"
+    return _skipped_minor("the cluster", running, following)
 
 
-_SOUND = Version(3, 5, 26)
-"""The first etcd 3.5 that keeps every promotion of a learner: as such each of Talos's members joins."""
+def _skipped_minor(subject: str, running: str, following: Contract) -> str:
+    return f"cannot skip a minor version: {subject} runs {running}. Upgrade to the latest {following} release first"
+
+
+_SAFE_PROMOTION = Version(3, 5, 26)
+"""The first etcd 3.5 release that never loses a learner's promotion. Talos members join as learners."""
 
 
 def etcd_refusal(running: Version | Contract, joining: Contract) -> str:
-    """Return why a member of a minor version cannot join those of etcd that run, empty where it can.
+    """Return why a member cannot join a running etcd cluster, or "" if it can.
 
-    Where only the minor version of those is known, the rest is taken to be right.
+    If only the minor version of the cluster is known, its patch version is assumed to be recent enough.
     """
     minor = running.contract if isinstance(running, Version) else running
     if joining < minor:
-        return f"is older than the {running} that runs, which lets no older one join"
+        return f"is older than the running etcd {running} and cannot join it"
     if joining > Contract(minor.major, minor.minor + 1):
-        return f"skips a minor version after the {running} that runs"
-    if isinstance(running, Version) and running < _SOUND:
-        return f"joins as a learner, and {running} can lose its promotion, as all before {_SOUND}"
+        return f"skips a minor version after the running etcd {running}"
+    if isinstance(running, Version) and running < _SAFE_PROMOTION:
+        return f"joins as a learner, whose promotion etcd {running} can lose (fixed in {_SAFE_PROMOTION})"
     return ""
 
 
 def etcd_fault(talos: Version, kubernetes: Version) -> tuple[str, str] | None:
-    """Return why Talos's etcd cannot join kubeadm's, and the cure; None where it can, or a version is not known."""
+    """Return why Talos's etcd cannot join kubeadm's, with a hint. Return None if it can or a version is unknown."""
     running, joining = ETCD_OF_KUBEADM.get(kubernetes.contract), ETCD.get(talos.contract)
-    why = etcd_refusal(running, joining) if running and joining else ""
-    if running is None or not why:
+    reason = etcd_refusal(running, joining) if running and joining else ""
+    if running is None or not reason:
         return None
-    fitting = [contract for contract, etcd in ETCD.items() if not etcd_refusal(running, etcd)]
-    message = f"has etcd {joining}, which {why}: kubeadm's with Kubernetes {kubernetes}"
-    return message, f"take Talos {fitting[-1]} for the move, or waive this where another etcd runs"
+    compatible = [contract for contract, etcd in ETCD.items() if not etcd_refusal(running, etcd)]
+    message = f"has etcd {joining}, which {reason} (kubeadm's default for Kubernetes {kubernetes})"
+    return message, f"use Talos {compatible[-1]} for the migration, or waive this check if another etcd version runs"

@@ -5,27 +5,27 @@ from __future__ import annotations
 import difflib
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 Path: TypeAlias = tuple[str | int, ...]
-"""The keys and indexes that lead to a value: ``("nodes", 2, "address")``."""
+"""The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""
 
 _PART = re.compile(r"[\w-]+")
 _PLAIN = re.compile(r"[\w./:@%+*<>=,~$-]+")
-_LONGEST = 64
+_MAX_LENGTH = 64
 
 
 class Nothing:
-    """Stands for a value that must not be shown, or is not there: `show` gives no text for it."""
+    """A value that is absent or must not be shown. `show` returns an empty string for it."""
 
 
 NOTHING = Nothing()
 
 
 def written(path: Path) -> str:
-    """Write a path the way people do: ``nodes[2].address``."""
+    """Format a path as ``nodes[2].address``."""
     text = ""
     for part in path:
         if isinstance(part, int):
@@ -36,18 +36,18 @@ def written(path: Path) -> str:
 
 
 def path_of(text: str) -> Path:
-    """Return the path that a program's author has written as text, of plain keys: ``machine.disks[0]``."""
+    """Parse a path of plain keys, such as ``machine.disks[0]``. It is meant for constants, not for user input."""
     return tuple(int(part) if part.isdecimal() else part for part in _PART.findall(text))
 
 
 LOGIN = r"https?://[^/@\s]+@|://[^/@\s:]+:[^/@\s]+@"
-"""What logs in to a host in its URL, as a regular expression."""
+"""A regular expression for credentials in a URL."""
 _SECRET = re.compile(rf"AGE-SECRET-KEY-|{LOGIN}|[?&][\w.-]*(?:token|key|secret|password|signature|sig)=", re.IGNORECASE)
-"""What is surely one, wherever somebody has put it: the identity of an age key, and what logs in with a URL."""
+"""Text that is always a secret, wherever it appears: an age identity, or a URL with credentials."""
 
 
 def show(value: object) -> str:
-    """Write a value so that it can be recognised, in one short line, without what could be a secret."""
+    """Format a value for a message: one short line, with anything that could be a secret left out."""
     match value:
         case Nothing():
             return ""
@@ -57,7 +57,7 @@ def show(value: object) -> str:
             return "true" if value else "false"
         case str():
             if _SECRET.search(value):
-                return "a text with a secret in it"
+                return "a string that contains a secret"
             return "a block of text" if "-----BEGIN" in value or "\n" in value.strip() else _text(value)
         case int() | float():
             return _number(value)
@@ -70,14 +70,14 @@ def show(value: object) -> str:
 
 
 def nearest(name: str, known: Iterable[str], cutoff: float = 0.6) -> str:
-    """Return the known name that ``name`` may have been meant to be; nothing where none is like it (0 to 1)."""
+    """Return the known name closest to ``name``, or "" if none reaches the similarity ``cutoff`` (0 to 1)."""
     return next(iter(difflib.get_close_matches(name[:100], tuple(known), n=1, cutoff=cutoff)), "")
 
 
 def near(name: str, known: Iterable[str]) -> str:
-    """Say what ``name`` could have been meant to be: `` (is it worker?)``, or nothing where nothing is like it."""
-    close = nearest(name, known)
-    return f" (is it {close}?)" if close else ""
+    """Return the suggestion `` (did you mean "worker"?)``, or "" if no known name is similar."""
+    suggestion = nearest(name, known)
+    return f' (did you mean "{suggestion}"?)' if suggestion else ""
 
 
 def _number(value: float) -> str:
@@ -88,7 +88,7 @@ def _number(value: float) -> str:
 
 
 def _text(text: str) -> str:
-    short = text if len(text) <= _LONGEST else text[: _LONGEST - 3] + "..."
+    short = text if len(text) <= _MAX_LENGTH else text[: _MAX_LENGTH - 3] + "..."
     if _PLAIN.fullmatch(short) and short.isprintable():
         return short
     quoted = json.dumps(short, ensure_ascii=False)
@@ -96,99 +96,109 @@ def _text(text: str) -> str:
 
 
 def mark(key: str) -> str:
-    """What stands for a secret where its value is not known."""
+    """Return the placeholder for a secret whose value is not known."""
     return f"<secret {key}>"
-
-
-_NAMED = 3
-"""How many nodes a line names."""
 
 
 @dataclass(frozen=True)
 class Place:
-    """Where something is wrong: as much of it as is known."""
+    """The location of a finding. Parts that are unknown stay empty."""
 
     file: str = ""
-    """Below the project's folder: ``Pulumi.lab.yaml``, ``patches/all/20-network.yaml.j2``."""
+    """The path relative to the project, such as ``Pulumi.lab.yaml`` or ``patches/all/20-network.yaml.j2``."""
     line: int | None = None
-    """From 1."""
+    """The line number, starting at 1."""
     path: Path = ()
-    """Of the value, in the stack file's topology or in the document."""
+    """The path of the value in the stack file's topology, or in ``document``."""
     document: str = ""
-    """The document of a machine configuration: ``v1alpha1``, ``UserVolumeConfig/data``; none in a stack file."""
+    """The machine config document, such as ``v1alpha1`` or ``UserVolumeConfig/data``. Empty for a stack file."""
     nodes: tuple[str, ...] = ()
-    """The names of the nodes whose configuration it is; none where it is no node's own."""
+    """The nodes whose machine config is affected. Empty if the finding is not specific to a node."""
 
     @property
     def is_in_a_stack_file(self) -> bool:
-        """Whether it is a value of a stack file, which is no document of a machine configuration."""
+        """Whether this is a value in a stack file rather than in a machine config."""
         return bool(self.path) and not self.document
 
     def __str__(self) -> str:
-        """``nodes[2].address``; of a configuration ``patches/all/20-network.yaml.j2:3 (worker-01)``, with no path."""
+        """Return ``nodes[2].address`` for a stack file, ``patches/all/20-network.yaml.j2:3 (w1)`` for a patch."""
         file = self.file if self.line is None else f"{self.file}:{self.line}"
         if self.is_in_a_stack_file:
             return f"{file}: {written(self.path)}" if file else written(self.path)
-        return f"{file or 'machine configuration'}{f' ({_few(self.nodes)})' if self.nodes else ''}"
+        nodes = f" ({join_names(self.nodes, limit=3, conjunction='')})" if self.nodes else ""
+        return f"{file or 'machine configuration'}{nodes}"
 
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing that is wrong, or that is worth a second look, where, and what to do about it.
+    """An error or warning, with its location and a hint on how to fix it.
 
-    ``str()`` gives the line a person reads. No finding holds a secret, a whole document or a block of text.
+    ``str()`` returns the line that the user reads. A finding never contains a secret, a document or a block of text.
     """
 
     place: Place
     message: str
-    """What is wrong, with the value in it where that helps."""
+    """The problem, including the value where that helps."""
     cure: str
     value: str = ""
-    """The value alone, as text; empty where it is not there or must not be shown."""
+    """The value as text. Empty if it is absent or must not be shown."""
     check: str = ""
-    """The id of the check that says it, which a waiver names; empty where it cannot be waived."""
+    """The id of the reporting check, which a waiver can name. Empty if the finding cannot be waived."""
     also: tuple[Path, ...] = ()
-    """More places that it rests on, such as the other one of two values that do not go together."""
+    """Other paths that the finding depends on, such as the second of two conflicting values."""
 
     @classmethod
     def at(cls, path: Path, value: object, message: str, cure: str, also: tuple[Path, ...] = ()) -> Finding:
-        """Return what is wrong with a value of a stack file's topology; ``message`` goes on after the value."""
+        """Create a finding for a value in the stack file's topology. ``message`` is printed after the value."""
         shown = show(value)
         place = Place(path=path or ("cluster",))
         return cls(place, f"{shown} {message}" if shown else message, cure, value=shown, also=also)
 
     def __str__(self) -> str:
-        """One line, with the place first as editors and compilers write it, and the check last."""
+        """Return one line: the location first, as compilers print it, and the check id last."""
         return f"{self.place}: {self.message}; {self.cure}{f' [{self.check}]' if self.check else ''}"
 
 
 class FindingsError(ValueError):
-    """Everything that is wrong, all at once; ``str()`` has one line for each, and none twice."""
+    """All errors at once. ``str()`` has one line per distinct finding."""
 
     def __init__(self, findings: Iterable[Finding]) -> None:
-        """Take the findings in the order in which they are to be read."""
         self.findings = tuple(findings)
         super().__init__("\n".join(self.lines))
 
     @property
     def lines(self) -> tuple[str, ...]:
-        """One for each finding."""
+        """The distinct findings as text, in their original order."""
         return tuple(dict.fromkeys(map(str, self.findings)))
 
 
 def said_once(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Return the findings, where those that differ in nothing that is said but the node become one with all nodes."""
-    alike: dict[Finding, list[Finding]] = {}
-    for each in findings:
-        alike.setdefault(replace(each, place=Place(each.place.file, each.place.line)), []).append(each)
-    return tuple(map(_together, alike.values()))
+    """Merge findings that differ only in the node into one finding that names all of those nodes."""
+    groups: dict[Finding, list[Finding]] = {}
+    for finding in findings:
+        groups.setdefault(replace(finding, place=Place(finding.place.file, finding.place.line)), []).append(finding)
+    return tuple(map(_merge, groups.values()))
 
 
-def _together(findings: list[Finding]) -> Finding:
-    nodes = dict.fromkeys(node for each in findings for node in each.place.nodes)
+def _merge(findings: list[Finding]) -> Finding:
+    nodes = dict.fromkeys(node for finding in findings for node in finding.place.nodes)
     return replace(findings[0], place=replace(findings[0].place, nodes=tuple(nodes)))
 
 
-def _few(names: tuple[str, ...]) -> str:
-    more = f" and {len(names) - _NAMED + 1} more" if len(names) > _NAMED else ""
-    return ", ".join(names[: _NAMED - 1] if more else names) + more
+def join_names(names: Iterable[object], *, limit: int | None = None, conjunction: str = "and") -> str:
+    """Return ``a, b and c``, or ``a, b and 3 more`` if there are more than ``limit`` names.
+
+    An empty ``conjunction`` separates the last name with a comma too.
+    """
+    texts = [str(name) for name in names]
+    if limit is not None and len(texts) > limit:
+        shown = max(limit - 1, 1)
+        return f"{', '.join(texts[:shown])} and {len(texts) - shown} more"
+    if len(texts) < 2 or not conjunction:
+        return ", ".join(texts)
+    return f"{', '.join(texts[:-1])} {conjunction} {texts[-1]}"
+
+
+def plural(count: int, noun: str, plural_form: str = "") -> str:
+    """Return ``1 node`` or ``3 nodes``. Pass ``plural_form`` for an irregular noun."""
+    return f"{count} {noun if count == 1 else plural_form or f'{noun}s'}"

@@ -1,4 +1,4 @@
-"""What versions of Kubernetes do not take any more, with which a component does not start."""
+"""Flags, feature gates, admission plugins and API resources that Kubernetes versions have removed."""
 
 from collections.abc import Iterator, Mapping
 
@@ -119,23 +119,23 @@ _RESOURCES: Mapping[int, tuple[str, ...]] = {
 }
 
 
-def removed_in(component: str, kind: str, name: str, wanted: Contract) -> Contract | None:
-    """Return the version that has no more of a `flag`, `feature gate` or `admission plugin`, if ``wanted`` has not."""
-    for minor in _minors(wanted):
-        gone = {
+def removed_in(component: str, kind: str, name: str, target: Contract) -> Contract | None:
+    """Return the version, up to ``target``, that removed a `flag`, `feature gate` or `admission plugin`."""
+    for minor in _minors(target):
+        removed = {
             "flag": _FLAGS.get(minor, {}).get(component, frozenset()),
             "feature gate": _GATES.get(minor, frozenset()),
             "admission plugin": _PLUGINS.get(minor, frozenset()),
         }
-        if name in gone[kind]:
+        if name in removed[kind]:
             return Contract(1, minor)
     return None
 
 
-def resources_removed_by(wanted: Contract) -> tuple[str, ...]:
-    """Return, as GROUP/VERSION/PLURAL, what the minor version before stores and this one serves in no form."""
-    return _RESOURCES.get(wanted.minor, ())
+def resources_removed_by(target: Contract) -> tuple[str, ...]:
+    """Return the resources, as GROUP/VERSION/PLURAL, that the previous minor version stores and this one drops."""
+    return _RESOURCES.get(target.minor, ())
 
 
-def _minors(wanted: Contract) -> Iterator[int]:
-    return (minor for minor in sorted({*_GATES, *_FLAGS, *_PLUGINS}) if minor <= wanted.minor)
+def _minors(target: Contract) -> Iterator[int]:
+    return (minor for minor in sorted({*_GATES, *_FLAGS, *_PLUGINS}) if minor <= target.minor)

@@ -1,4 +1,4 @@
-"""Versions as values that can be compared, the same in every room."""
+"""Comparable version numbers."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ _VERSION = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]
 
 @dataclass(frozen=True, order=True)
 class Contract:
-    """A minor version, ``v1.13``: what the machine configuration is written for. Never changes in a cluster."""
+    """A minor version such as ``v1.13``, also used as the Talos machine config contract of a cluster."""
 
     major: int
     minor: int
 
     def __str__(self) -> str:
-        """``v1.13``."""
+        """Return ``v1.13``."""
         return f"v{self.major}.{self.minor}"
 
     def after(self, minor: int) -> bool:
-        """Whether it is newer than 1.`minor`."""
+        """Return whether this version is newer than ``v1.<minor>``."""
         return self > Contract(1, minor)
 
 
@@ -34,7 +34,7 @@ class Version:
     patch: int
 
     def __str__(self) -> str:
-        """``v1.13.9``."""
+        """Return ``v1.13.9``."""
         return f"v{self.major}.{self.minor}.{self.patch}"
 
     @property
@@ -44,12 +44,12 @@ class Version:
 
 
 def read_version(raw: object) -> Version | None:
-    """Return what ``v1.13.9`` means; None for anything that is not a version."""
+    """Parse ``v1.13.9``. Return None for anything else."""
     match = _VERSION.fullmatch(raw) if isinstance(raw, str) else None
     return Version(*map(int, match.groups())) if match else None
 
 
 def read_contract(raw: object) -> Contract | None:
-    """Return what ``v1.13`` means; None for anything that is not a contract."""
+    """Parse ``v1.13``. Return None for anything else."""
     match = _CONTRACT.fullmatch(raw) if isinstance(raw, str) else None
     return Contract(*map(int, match.groups())) if match else None

@@ -1,11 +1,23 @@
-"""How a finding is told, whatever it is about."""
+"""Formatting of findings, paths and values."""
 
 import pytest
 
-from talos_stacks.findings import NOTHING, Finding, FindingsError, Path, Place, path_of, said_once, show, written
+from talos_stacks.findings import (
+    NOTHING,
+    Finding,
+    FindingsError,
+    Path,
+    Place,
+    join_names,
+    path_of,
+    plural,
+    said_once,
+    show,
+    written,
+)
 
 
-def test_a_finding_of_a_stack_file_is_told_with_path_value_and_cure() -> None:
+def test_stack_file_finding_shows_path_value_and_hint() -> None:
     finding = Finding.at(("nodes", 2, "address"), "10.0.0.1", "is taken", "take another one")
     assert str(finding) == "nodes[2].address: 10.0.0.1 is taken; take another one"
     assert (finding.value, finding.place.path) == ("10.0.0.1", ("nodes", 2, "address"))
@@ -13,7 +25,7 @@ def test_a_finding_of_a_stack_file_is_told_with_path_value_and_cure() -> None:
 
 
 @pytest.mark.parametrize(
-    ("place", "told"),
+    ("place", "text"),
     [
         (Place(path=("nodes", 2, "address")), "nodes[2].address"),
         (Place("Pulumi.lab.yaml", 12, ("nodes", 2)), "Pulumi.lab.yaml:12: nodes[2]"),
@@ -23,22 +35,22 @@ def test_a_finding_of_a_stack_file_is_told_with_path_value_and_cure() -> None:
         (Place(nodes=("a", "b", "c", "d")), "machine configuration (a, b and 2 more)"),
     ],
 )
-def test_a_place_is_told_as_far_as_it_is_known(place: Place, told: str) -> None:
-    assert str(place) == told
+def test_location_shows_its_known_parts(place: Place, text: str) -> None:
+    assert str(place) == text
 
 
-def test_the_check_that_says_it_stands_last() -> None:
+def test_check_id_comes_last() -> None:
     assert str(Finding(Place("a.yaml", 1), "is wrong", "correct it", check="yaml")).endswith("; correct it [yaml]")
 
 
-def test_what_differs_in_the_node_alone_is_said_once_with_every_node() -> None:
+def test_findings_that_differ_only_in_the_node_are_merged() -> None:
     places = [Place("a.yaml", 1, ("machine", at), "v1alpha1", (node,)) for at, node in enumerate("abca")]
     other = Finding(Place("a.yaml", 2, nodes=("a",)), "is wrong", "correct it")
     (first, second) = said_once([*(Finding(place, "is wrong", "correct it") for place in places), other])
     assert first.place.nodes == ("a", "b", "c") and second == other
 
 
-def test_an_exception_tells_each_line_once() -> None:
+def test_error_shows_each_line_once() -> None:
     finding = Finding(Place("a.yaml"), "is wrong", "correct it")
     error = FindingsError([finding, finding, Finding(Place("b.yaml"), "is wrong", "correct it")])
     assert str(error) == "a.yaml: is wrong; correct it\nb.yaml: is wrong; correct it"
@@ -46,11 +58,24 @@ def test_an_exception_tells_each_line_once() -> None:
 
 
 @pytest.mark.parametrize("path", [("machine", "disks", 0, "device"), ("machine", "install-x"), (), ("a", 0, 1)])
-def test_a_path_of_plain_keys_is_read_as_it_is_written(path: Path) -> None:
+def test_path_of_plain_keys_round_trips(path: Path) -> None:
     assert path_of(written(path)) == path
 
 
-def test_keys_and_values_stay_in_one_short_line() -> None:
+def test_names_are_joined_and_abbreviated():
+    assert [join_names("abc"[:count]) for count in range(4)] == ["", "a", "a and b", "a, b and c"]
+    assert join_names("abc", conjunction="or") == "a, b or c"
+    assert join_names("abc", limit=3) == "a, b and c"
+    assert join_names("abcde", limit=3) == "a, b and 3 more"
+    assert join_names("ab", limit=1) == "a and 1 more"
+
+
+def test_plural_follows_the_count():
+    assert [plural(count, "node") for count in range(3)] == ["0 nodes", "1 node", "2 nodes"]
+    assert plural(2, "patch", "patches") == "2 patches"
+
+
+def test_keys_and_values_stay_on_one_short_line() -> None:
     assert written(("data", "a b\n")) == 'data."a b\\n"'
     assert show("-----BEGIN X-----") == "a block of text"
     assert len(show("x" * 500)) < 70
