@@ -18,13 +18,15 @@ from talos_stacks.clients.talos.conditions import ANSWERS, Unmet
 from talos_stacks.clients.talos.errors import SILENT
 from talos_stacks.clients.talos.polling import Patience, label, saying, until_met, wait_for_answer
 from talos_stacks.clients.talos.quorum import Step
+from talos_stacks.lifecycle.node.spec import Outage, Task
+from talos_stacks.lifecycle.node.spec import task as task_fields
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import Impact, effects_of
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.versions import read_version
 
 from ..changes.config_impact import configuration_in
-from ..resources.node import control_planes, way_of
+from ..resources.node import control_planes, task
 from ..state.deployed import Record
 from .dead_member import remove_dead_member
 from .dry_run import check_configuration
@@ -78,7 +80,7 @@ class Rollout:
         self._dead_removed: asyncio.Task[None] | None = None
         self._upgrades_began = False
         self._configurations: Mapping[str, pulumi.Output[str]] = {}
-        self._cordoned: dict[str, Callable[[], Awaitable[bool]]] = {}
+        self._cordoned: dict[str, Callable[[Patience], Awaitable[bool]]] = {}
         self._were_ready: set[str] = set()  # before the reboot for their configuration
         self._votes: dict[str, AsyncExitStack] = {}
         self._ends: list[pulumi.Resource] = []
@@ -271,8 +273,8 @@ class Rollout:
     async def _provider_is_done(self, name: str) -> None:
         if held := self._votes.pop(name, None):
             await held.aclose()
-        if task := self._with_the_provider.pop(name, None):
-            task.cancel()
+        if heartbeat := self._with_the_provider.pop(name, None):
+            heartbeat.cancel()
 
     async def _reconfigured(self, args: pulumi.ResourceHookArgs) -> None:
         await self._changed(args, reconfigured=True)
@@ -280,19 +282,22 @@ class Rollout:
     async def _changed(self, args: pulumi.ResourceHookArgs, *, reconfigured: bool = False) -> None:
         await self._provider_is_done(args.name)
         node = self._topology.node(args.name)
+        patience = LOOK
         try:
             await self._turns.finish(node, ready=args.name in self._were_ready, reconfigured=reconfigured)
+            patience = self._patience  # the node is healthy, so the Kubernetes API is worth waiting for
         finally:
-            await self._uncordoned(args.name)
+            await self._uncordoned(args.name, patience)
 
-    async def _uncordoned(self, name: str) -> None:
+    async def _uncordoned(self, name: str, patience: Patience) -> None:
         """Take a cordon back for which there was no Kubernetes API before the apply."""
-        if (let_pods_come := self._cordoned.pop(name, None)) and not await let_pods_come():
+        if (let_pods_come := self._cordoned.pop(name, None)) and not await let_pods_come(patience):
             pulumi.log.warn(f"{name}: may still be cordoned; `kubectl uncordon {name}` lets pods come again")
 
     async def _failed(self, args: pulumi.ErrorHookArgs) -> bool:
         await self._provider_is_done(args.name)
         self._turns.end(self._topology.node(args.name), failed=True)
+        await self._uncordoned(args.name, LOOK)
         return False
 
     def cluster_gate(self) -> pulumi.ResourceHookBinding:
@@ -351,9 +356,12 @@ class Rollout:
         Talos would reboot at once, with all pods on it, or from 1.14 on not at all.
         """
         from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come  # a preview asks no machine
-        from talos_stacks.lifecycle.talos_upgrade.spec import Release
 
         is_new, text = await self._answers(node), await configuration_in(args.new_inputs)
+        release = Task(**task_fields(task(self._topology, node, control_planes(self._planes))))
+        credentials = await self._credentials()
+        if not is_new:
+            self._cordoned[node.name] = partial(let_pods_come, release, credentials)
         if is_new:
             await leave_maintenance_mode(node, args.new_inputs, await self._credentials(), self._patience)
         elif not self._topology.move and (applied := self._applied.get(node.name)):
@@ -368,16 +376,14 @@ class Rollout:
         if boots is None:
             await self._may_go_down(node)
             return
-        planes = control_planes(self._planes)
-        release = Release.of(way_of(self._topology, node, self._schematics[node.name], planes))
-        credentials = await self._credentials()
         if boots:
             pulumi.log.info(f"{label(node)}: its configuration needs a reboot: {', '.join(boots)}")
-            if await configure(release, text, credentials, pulumi.log.info):
+            outage = Outage(**vars(release), accept_quorum_loss=self._topology.rollout.accept_quorum_loss)
+            if await configure(outage, text, credentials, pulumi.log.info):
                 self._were_ready.add(node.name)
         # Without a reboot the API is not waited for: this configuration may be what mends it.
-        if not await let_pods_come(release, credentials, self._patience if boots else LOOK):
-            self._cordoned[node.name] = partial(let_pods_come, release, credentials, LOOK)
+        if await let_pods_come(release, credentials, self._patience if boots else LOOK):
+            self._cordoned.pop(node.name, None)
 
     async def _boots(self, node: Node, configuration: str) -> list[str] | None:
         """Return the places of a configuration that need a reboot of the machine; None where that cannot be known.

@@ -79,7 +79,7 @@ def nothing_is_left_behind(living: Rehearsal) -> None:
     kubeconfig.write_text(living.outputs(secrets=True)["kubeconfig"])
     nodes = json.loads(living.command(sys.executable, str(CHECKOUT / "tests/e2e/support/nodes.py"), str(kubeconfig)))
     assert sorted(nodes) == MACHINES
-    assert not [name for name, left in nodes.items() if left]
+    assert {name: leftovers for name, leftovers in nodes.items() if leftovers} == {}
     assert living.steps() == {}
 
 

@@ -2,8 +2,10 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import replace
+from http import HTTPStatus
+from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.nodes import Node
@@ -15,6 +17,9 @@ from talos_stacks.lifecycle.errors import Refused
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.spec import Machine, Task
 
+T = TypeVar("T")
+
+_RETRYABLE = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 _API = "the Kubernetes API of a control plane"
 _CURE = "`talosctl health` says what is missing"
 _LOOK = Patience(timeout=10)
@@ -37,12 +42,16 @@ class MachineNode:
 
     async def read(self, patience: Patience | None = None) -> Node | None:
         """Return the Node as it is, None where the machine has none."""
-        return await self._found(await self._api(patience))
+        return await self._with_retries(self._found, patience)
 
     async def note(self, marker: Marker) -> None:
         """Write how far the installation is."""
-        client, node = await self._there()
-        await nodes.annotate(client, node.name, {ANNOTATION: marker.text})
+
+        async def annotate(client: Client) -> None:
+            node = await self._require_node(client)
+            await nodes.annotate(client, node.name, {ANNOTATION: marker.text})
+
+        await self._with_retries(annotate)
 
     async def empty(self) -> None:
         """Cordon and drain, within the budgets; `restored` is around it.
@@ -78,26 +87,37 @@ class MachineNode:
             raise
 
     async def _drained(self) -> None:
-        client, node = await self._there()
-        if not node.unschedulable:
-            await nodes.cordon(client, node.name, CORDON)
+        async def cordon(client: Client) -> tuple[Client, Node]:
+            node = await self._require_node(client)
+            if not node.unschedulable:
+                await nodes.cordon(client, node.name, CORDON)
+            return client, node
+
+        client, node = await self._with_retries(cordon)
         if self._task.drain_timeout:
             await drain(client, node.name, timeout=self._task.drain_timeout, report=self._patience.report)
 
     async def finish(self) -> None:
-        """Forget the installation, and let pods come again where it was this provider that let none come."""
-        client, node = await self._there()
-        if CORDON in node.annotations:
-            await nodes.uncordon(client, node.name, CORDON, ANNOTATION)
-        elif ANNOTATION in node.annotations:
-            await nodes.annotate(client, node.name, {ANNOTATION: None})
+        """Remove the upgrade marker, and the cordon if this provider set it."""
+
+        async def clean_up(client: Client) -> None:
+            node = await self._require_node(client)
+            if CORDON in node.annotations:
+                await nodes.uncordon(client, node.name, CORDON, ANNOTATION)
+            elif ANNOTATION in node.annotations:
+                await nodes.annotate(client, node.name, {ANNOTATION: None})
+
+        await self._with_retries(clean_up)
 
     async def release_cordon(self, patience: Patience | None = None) -> None:
-        """Let pods come again where it was this provider that let none come."""
-        client = await self._api(patience)
-        node = await self._found(client)
-        if node and CORDON in node.annotations:
-            await nodes.uncordon(client, node.name, CORDON)
+        """Uncordon the Node if this provider cordoned it."""
+
+        async def uncordon(client: Client) -> None:
+            node = await self._found(client)
+            if node and CORDON in node.annotations:
+                await nodes.uncordon(client, node.name, CORDON)
+
+        await self._with_retries(uncordon, patience)
 
     async def delete(self) -> None:
         """Delete it; the machine is gone, and registers another one when it joins again."""
@@ -115,15 +135,35 @@ class MachineNode:
     async def _found(self, client: Client) -> Node | None:
         return await nodes.node_at(client, self._task.machine.address, self._task.machine.name)
 
-    async def _there(self) -> tuple[Client, Node]:
-        client = await self._api()
+    async def _require_node(self, client: Client) -> Node:
         node = await self._found(client)
         if node is None:
             name = self._task.machine.name
             raise Refused(
                 f"{name}: Kubernetes has no Node of it, so its pods cannot be moved away; see `kubectl get nodes`"
             )
-        return client, node
+        return node
+
+    async def _with_retries(self, operation: Callable[[Client], Awaitable[T]], patience: Patience | None = None) -> T:
+        """Run an idempotent operation on a ready API server, and retry it after transient errors until the timeout.
+
+        A server that has just passed /readyz can still fail a request, for example during an etcd leader election.
+        The timeout never cancels a request in flight, because a canceled write could still take effect later.
+        """
+        patience, clock = patience or self._patience, asyncio.get_running_loop().time
+        deadline, pause, reported = clock() + patience.timeout, patience.pace.first, ""
+        while True:
+            client = await self._api(patience)
+            try:
+                return await operation(client)
+            except KubernetesError as error:
+                if not _is_transient(error) or clock() + pause > deadline:
+                    raise
+                if str(error) != reported:
+                    reported = str(error)
+                    patience.report(f"{self._task.machine.name}: {error}; retrying")
+            await asyncio.sleep(pause)
+            pause = min(pause * patience.pace.factor, patience.pace.longest)
 
     async def _api(self, patience: Patience | None = None) -> Client:
         return await ready_api(self._fleet, self._task.control_planes, self._task.machine, patience or self._patience)
@@ -168,6 +208,10 @@ async def _ready(fleet: Fleet, plane: Machine, within: float) -> Client | str:
     except (TalosError, CredentialsError, KubernetesError) as error:
         fleet.forget_kubernetes(plane)
         return str(error)
+
+
+def _is_transient(error: KubernetesError) -> bool:
+    return error.status is None or error.status in _RETRYABLE or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 def state_of(node: Node | None) -> tuple[Marker | None, bool]:

@@ -6,10 +6,10 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.polling import CLOSELY, Patience, Report
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.reboot import GoingDown
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
+from talos_stacks.lifecycle.node.spec import Outage, Task
 
 
-async def configure(release: Release, configuration: str, credentials: Credentials, report: Report) -> bool:
+async def configure(release: Outage, configuration: str, credentials: Credentials, report: Report) -> bool:
     """Let the machine keep the configuration, empty it, and reboot it; return whether it was well before.
 
     It is done when the machine has rebooted, well or not: a configuration that makes it sick has to get on record, or
@@ -29,7 +29,7 @@ async def configure(release: Release, configuration: str, credentials: Credentia
     return is_well
 
 
-async def let_pods_come(release: Release, credentials: Credentials, patience: Patience) -> bool:
+async def let_pods_come(release: Task, credentials: Credentials, patience: Patience) -> bool:
     """Take back the cordon of this run or an earlier one; return False where Kubernetes does not say in time.
 
     As with Talos's own cordon, that is before the machine is ready: until then Kubernetes keeps pods away by itself.

@@ -82,12 +82,15 @@ async def _wait_for_deletion(session: "Session", path: str, uid: str) -> bool:
 
 
 async def uncordon(session: "Session") -> None:
-    """Take a cordon back that Talos made itself, as soon as the Node is there."""
-    clock = session.machine.world.clock
-    while not session.kubelet.joined or (node := await _node(session)) is None:
-        await clock.sleep(_PAUSE, at_least=_POLL)
-    if _MARK in node["metadata"].get("annotations", {}) and await _mark(session, cordoned=False):
-        session.machine.record("uncordoned")
+    """Remove Talos's own cordon once the Node exists. Like Talos's NodeApplyController, retry until that succeeds."""
+    while True:
+        if session.kubelet.joined and (node := await _node(session)):
+            if _MARK not in node["metadata"].get("annotations", {}):
+                return
+            if await _mark(session, cordoned=False):
+                session.machine.record("uncordoned")
+                return
+        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
 
 
 def _cordoned(node: Mapping[str, Any]) -> bool:

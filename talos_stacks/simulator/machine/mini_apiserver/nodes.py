@@ -33,18 +33,24 @@ class Nodes:
         return self._with_condition(json.loads(stored), self._joined(name)) if stored else None
 
     async def put(self, name: str, node: Mapping[str, Any]) -> None:
-        """Register a Node; what others set on it stays: whether pods may come, and their annotations."""
-        stored = await self._etcd().get(_PREFIX + name)
-        before = json.loads(stored) if stored else {"metadata": {}, "spec": {}}
-        unschedulable = {key: True for key in ("unschedulable",) if before["spec"].get(key)}
-        annotations = {**before["metadata"].get("annotations", {}), **node["metadata"].get("annotations", {})}
-        kept = {"spec": {**node["spec"], **unschedulable}, "metadata": {**node["metadata"], "annotations": annotations}}
-        await self._etcd().put(_PREFIX + name, json.dumps({**node, **kept}).encode())
+        """Register a Node. An existing Node keeps its cordon and its annotations."""
+
+        def register(stored: bytes | None) -> bytes:
+            before = json.loads(stored) if stored else {"metadata": {}, "spec": {}}
+            cordon = {"unschedulable": True} if before["spec"].get("unschedulable") else {}
+            annotations = {**before["metadata"].get("annotations", {}), **node["metadata"].get("annotations", {})}
+            metadata = {**node["metadata"], "annotations": annotations}
+            return json.dumps({**node, "spec": {**node["spec"], **cordon}, "metadata": metadata}).encode()
+
+        await self._etcd().update(_PREFIX + name, register)
 
     async def patch(self, name: str, patch: Mapping[str, Any]) -> None:
-        """Merge a patch into a Node; nothing happens to one that is not there."""
-        if stored := await self._etcd().get(_PREFIX + name):
-            await self._etcd().put(_PREFIX + name, json.dumps(_merge(json.loads(stored), patch)).encode())
+        """Apply a merge patch to a Node, if it exists."""
+
+        def merge(stored: bytes | None) -> bytes | None:
+            return json.dumps(_merge(json.loads(stored), patch)).encode() if stored else None
+
+        await self._etcd().update(_PREFIX + name, merge)
 
     async def delete(self, name: str) -> None:
         """Forget a Node; its machine registers another one when it boots."""

@@ -2,7 +2,7 @@
 
 import base64
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -128,6 +128,23 @@ class Gateway:
     async def put(self, key: str, value: bytes, lease: str = "0") -> None:
         """Write one value, under a lease or for good."""
         await self.call("/v3/kv/put", {"key": text(key), "value": base64.b64encode(value).decode(), "lease": lease})
+
+    async def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> None:
+        """Replace a value atomically. ``change`` gets the current value or None, and returns None to write nothing.
+
+        If another client writes in between, ``change`` is called again with the new value.
+        """
+        while True:
+            (stored,) = (await self.call("/v3/kv/range", {"key": text(key)})).get("kvs") or [{}]
+            value = change(base64.b64decode(stored.get("value", "")) if stored else None)
+            if value is None:
+                return
+            transaction = {
+                "compare": [{"key": text(key), "target": "MOD", "mod_revision": stored.get("mod_revision", "0")}],
+                "success": [{"request_put": {"key": text(key), "value": base64.b64encode(value).decode()}}],
+            }
+            if (await self.call("/v3/kv/txn", transaction)).get("succeeded"):
+                return
 
     async def delete(self, key: str) -> None:
         """Delete one key."""

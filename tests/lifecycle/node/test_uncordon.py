@@ -1,0 +1,112 @@
+"""A transient Kubernetes API error or a concurrent write never leaves a node cordoned."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pulumi
+import pytest
+import pytest_asyncio
+
+from components.rollout.hooks import Rollout
+from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.simulator.machine import drain
+from talos_stacks.simulator.machine.services import kubelet
+from tests.components.rollout.test_hooks import stack
+from tests.lifecycle.kubernetes_upgrade.test_spec import api
+from tests.lifecycle.node.test_staged_config import changed
+from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, Way
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+CORDONED = {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}}
+UNCORDONED = {"metadata": {"annotations": {CORDON: None}}, "spec": {"unschedulable": None}}
+
+
+@pytest_asyncio.fixture(autouse=True, loop_scope="module")
+async def uncordoned_worker(cluster, monkeypatch):
+    for kind in ("resource", "error"):
+        monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
+    await (await api(cluster)).nodes.patch("w1", UNCORDONED)
+
+
+def fail_uncordon(monkeypatch, *statuses):
+    """Fail the next uncordon calls with these HTTP statuses (None: no response). Return those not used yet."""
+    pending, merge = list(statuses), Client.merge
+
+    async def unreliable_merge(client, path, patch):
+        if pending and patch.get("spec") == UNCORDONED["spec"]:
+            raise KubernetesError("cp1", pending.pop(0), "injected failure")
+        return await merge(client, path, patch)
+
+    monkeypatch.setattr(Client, "merge", unreliable_merge)
+    return pending
+
+
+def config_hooks(lab, **settings):
+    """Return the hooks around a config apply in the lab's cluster."""
+    disk = {"serial": "disk"}
+    nodes = [
+        {"name": name, "role": role, "address": lab.named(name).hardware.address, "installDisk": disk}
+        for name, role in (dict.fromkeys(PLANES, "controlplane") | {"w1": "worker"}).items()
+    ]
+    network = {"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "eth0"}
+    topology = stack(network=network, nodes=nodes, rollout=settings)
+    rollout = Rollout(topology, {"w1": SCHEMATIC}, pulumi.Output.from_input(lab.credentials()))
+    return rollout.configuration_gates(pulumi.ResourceHook("impact", lambda _: None))
+
+
+def apply_args(config):
+    return SimpleNamespace(name="w1", new_inputs={"machineConfigurationInput": config})
+
+
+async def test_config_reboot_retries_the_uncordon(cluster, monkeypatch):
+    worker, pending = Way(cluster, "w1"), fail_uncordon(monkeypatch, 500, None, 429)
+    hooks, args = config_hooks(cluster), apply_args(changed(worker, "retried"))
+    await hooks.before_update[-1](args)
+    await hooks.after_update[-1](args)
+    assert (worker.happened("reboot"), await worker.left_on_the_node(), pending) == (1, [], [])
+
+
+async def test_talos_upgrade_retries_the_uncordon(cluster, monkeypatch):
+    worker, pending = Way(cluster, "w1"), fail_uncordon(monkeypatch, 503, None)
+    await worker.go()
+    assert (await worker.left_on_the_node(), pending) == ([], [])
+
+
+async def test_permanent_api_error_fails_the_upgrade_until_the_next_run(cluster, monkeypatch):
+    worker = Way(cluster, "w1")
+    fail_uncordon(monkeypatch, 403)
+    with pytest.raises(Refused, match="injected failure"):
+        await worker.go()
+    await worker.go()
+    assert await worker.left_on_the_node() == []
+
+
+@pytest.mark.parametrize("hook", ["after_update", "on_error"])
+async def test_apply_without_reboot_removes_an_earlier_cordon(cluster, hook):
+    worker = Way(cluster, "w1")
+    await (await api(cluster)).nodes.patch("w1", CORDONED)
+    hooks, args = config_hooks(cluster, applyMode="no_reboot"), apply_args(worker.machine.session.text)
+    await hooks.before_update[-1](args)
+    await getattr(hooks, hook)[-1](args)
+    assert await worker.left_on_the_node() == []
+
+
+async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluster):
+    worker, nodes = Way(cluster, "w1"), (await api(cluster)).nodes
+    for _ in range(10):
+        await nodes.patch("w1", CORDONED)
+        await asyncio.gather(nodes.patch("w1", UNCORDONED), nodes.put("w1", kubelet.node(worker.machine.session)))
+        assert await worker.left_on_the_node() == []
+
+
+async def test_simulated_talos_retries_its_own_uncordon(cluster, monkeypatch):
+    marked = {"metadata": {"annotations": {"talos.dev/cordoned": "true"}}}
+    monkeypatch.setattr(drain, "_node", AsyncMock(return_value=marked))
+    monkeypatch.setattr(drain, "_mark", AsyncMock(side_effect=[False, True]))
+    worker = Way(cluster, "w1")
+    await drain.uncordon(worker.machine.session)
+    assert worker.happened("uncordoned") == 1
