@@ -54,11 +54,14 @@ def add(parsers: Parsers) -> None:
         help="missing secrets are only warnings: before a rehearsal, or for CI that has none",
     )
     parser.add_argument("--list", action="store_true", help="list the checks, with the ids that waivers name")
+    parser.add_argument("--rules", action="store_true", help="deprecated name of --list")
 
 
 def run(options: argparse.Namespace) -> int:
     """Check the stacks that are asked for, and with all of them the patches that belong to none."""
-    if options.list:
+    if options.rules:
+        warn("--rules is deprecated; use --list")
+    if options.list or options.rules:
         return _list(options)
     folder = project(options)
     checked = [_read_and_check(name, folder, options.without_secrets) for name in names(options)]
@@ -89,7 +92,7 @@ class _Checked:
 
 def _list(options: argparse.Namespace) -> int:
     if options.output == "json":
-        say_json([{"check": check, "says": says} for check, says in CHECKS.items()])
+        say_json([{"check": check, "rule": check, "says": says} for check, says in CHECKS.items()])
         return 0
     widest = max(map(len, CHECKS))
     for check, says in CHECKS.items():
@@ -187,4 +190,7 @@ def _plain(stack: str | None, finding: Finding) -> dict[str, Any]:
         "value": finding.value or None,
         "message": finding.message,
         "cure": finding.cure,
+        # Deprecated names of `check` and `cure`.
+        "rule": finding.check or None,
+        "remedy": finding.cure,
     }

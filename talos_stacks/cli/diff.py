@@ -49,7 +49,7 @@ Against machines, their credentials and secrets come from the stack's state (`pu
 
 Offline, two folders that `render` wrote are compared, or two git revisions (the second is the working tree, where it is
 not named). Neither needs machines, a state or credentials. Of two folders the files that changes come from are named
-where both were rendered with --origins."""
+unless one was rendered with --no-origins."""
 _EPILOG = """examples:
   talos-stacks diff --stack lab                              every machine
   talos-stacks diff --stack lab --node lab-worker-01 --output json

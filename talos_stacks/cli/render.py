@@ -29,7 +29,7 @@ no network are needed.
 
   <node>/patches/NN-<level>-<file>   the patches in the order in which they apply
   <node>/final.yaml                  what the machine gets
-  <node>/origins.json                with --origins: which file and line set each value
+  <node>/origins.json                which file and line set each value
 
 Either all of it is written or nothing, and only files that have changed. With --node the renderings of other nodes
 stay as they are.
@@ -57,7 +57,10 @@ def add(parsers: Parsers) -> None:
         "--show-secrets", action="store_true", help="real secrets instead of placeholders; the files get mode 0600"
     )
     parser.add_argument(
-        "--origins", action="store_true", help="write origins.json; `diff` of two folders then names the files"
+        "--origins",
+        action=argparse.BooleanOptionalAction,
+        default=True,
+        help="write origins.json, which lets `diff` name the patch behind a change; --no-origins is faster",
     )
     output_option(parser)
 
@@ -110,11 +113,13 @@ def rendering(prepared: Prepared, nodes: tuple[Node, ...], options: argparse.Nam
             files[f"{node.name}/patches/{name}"] = hide(patch.text)
         final = prepared.final(node)
         files[f"{node.name}/{FINAL}"] = hide(final)
+        if not (options.show_secrets or options.origins):
+            continue
+        secret_paths = sorted(hide(written(*place)) for place in ours(prepared, node, final).secret)
         if options.show_secrets:
-            places = sorted(written(*place) for place in ours(prepared, node, final).secret)
-            files[f"{node.name}/{SECRETS}"] = _json(places)
+            files[f"{node.name}/{SECRETS}"] = _json(secret_paths)
         if options.origins:
-            files[f"{node.name}/{ORIGINS}"] = _json(origins_table(prepared.origins(node)))
+            files[f"{node.name}/{ORIGINS}"] = _json({**origins_table(prepared.origins(node)), "secret": secret_paths})
     return files
 
 

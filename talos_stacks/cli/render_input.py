@@ -48,7 +48,9 @@ def read(folder: Path) -> dict[str, Folder]:
 def _rendering(folder: Path) -> tuple[str, Folder]:
     try:
         manifest = json.loads((folder / MANIFEST).read_text(encoding="utf-8"))
-        secrets, has_origins = str(manifest["secrets"]), bool(manifest["origins"])
+        # Format 1 calls redacted secrets "masked", and always has origins.
+        secrets = "shown" if manifest["secrets"] == "shown" else "redacted"
+        has_origins = bool(manifest.get("origins", True))
         nodes = {
             path.parent.name: _node(path.parent, secrets == "shown", has_origins)
             for path in sorted(folder.glob(f"*/{FINAL}"))
@@ -60,13 +62,15 @@ def _rendering(folder: Path) -> tuple[str, Folder]:
 
 def _node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedNode:
     made = documents((folder / FINAL).read_text(encoding="utf-8"))
-    places = _places(made, folder / SECRETS) if shows_secrets else marked_places(made)
+    places = _places(made, folder) if shows_secrets else marked_places(made)
     return RenderedNode(from_places(made, places), _json(folder / ORIGINS) if has_origins else None)
 
 
-def _places(made: Documents, file: Path) -> frozenset[Place]:
+def _places(made: Documents, folder: Path) -> frozenset[Place]:
     known = {written(*place): place for place in places(made)}
-    return frozenset(known[text] for text in _json(file))
+    # Format 1 lists the paths of secrets in origins.json only.
+    paths = _json(folder / SECRETS) if (folder / SECRETS).exists() else _json(folder / ORIGINS)["secret"]
+    return frozenset(known[path] for path in paths)
 
 
 def _json(file: Path) -> Any:

@@ -19,6 +19,8 @@ class Patch:
     text: str = field(repr=False)
     secrets: frozenset[str] = frozenset()
     lines: tuple[int, ...] = field(default=(), repr=False)
+    deprecations: tuple[Finding, ...] = field(default=(), repr=False, compare=False)
+    """A warning for each deprecated template variable that the file used."""
 
     @property
     def file(self) -> str:

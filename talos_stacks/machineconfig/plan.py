@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 
 from talos_stacks.findings import Finding, FindingsError
@@ -76,7 +77,8 @@ def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Pl
 
     topology = plan.topology
     checked = check_all(topology, plan.patches, complete=not findings)
-    plan = replace(plan, warned=(*checked.warnings, *unread_data(topology, patches)))
+    deprecations = dict.fromkeys(chain.from_iterable(patch.deprecations for patch in chain(*plan.patches.values())))
+    plan = replace(plan, warned=(*deprecations, *checked.warnings, *unread_data(topology, patches)))
     if found := (*findings, *checked.found):
         raise PlanError(found, plan)
     return plan

@@ -10,6 +10,7 @@ from talos_stacks.machineconfig.model import Patch, in_patches
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.context import context
+from talos_stacks.machineconfig.templates.deprecated import deprecation_warnings, record_use
 from talos_stacks.machineconfig.templates.environment import TemplateFaultError, render
 from talos_stacks.machineconfig.templates.limits import RefusedError
 from talos_stacks.topology import Node, Topology
@@ -84,13 +85,17 @@ class TemplateFile:
     def patch(self, values: dict[str, object]) -> Patch:
         """Render it where it is a template. Raises TemplateFaultError."""
         text, lines = self._sources.text(self._path), _SAME
+        deprecations: tuple[Finding, ...] = ()
         if self._path.suffix == ".j2":
             extra = {"secret": self.secret, "include": self._sources.included}
             self._sources.check(self._path)
-            text, lines = render(text, self._source, {**values, **extra})
+            with record_use() as used:
+                rendered, lines = render(text, self._source, {**values, **extra})
+            deprecations = deprecation_warnings(used, in_patches(self._source), text)
+            text = rendered
         # Talos takes a patch of one word without a line's end for the name of a file.
         text = text if text.endswith("\n") else f"{text}\n"
-        return Patch(self._source, text, frozenset(self._asked), lines)
+        return Patch(self._source, text, frozenset(self._asked), lines, deprecations)
 
     def secret(self, name: str) -> str:
         """Return a placeholder for a secret, and remember its name."""

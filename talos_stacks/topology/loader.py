@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Path, near
+from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
 from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.introspection import shape_of
 from talos_stacks.topology.node_ranges import NodeList, in_full
@@ -23,6 +24,7 @@ def load(raw: object) -> Topology:
 
     Raises TopologyError with every fault of the whole file: of single values, of keys, and of what must go together.
     """
+    raw, deprecated = rename_deprecated_keys(raw)
     kind, written = _kind(raw), in_full(raw)
     draft = Draft(written.cluster)
     faults, topology = parse(draft, shape_of(kind))
@@ -35,7 +37,7 @@ def load(raw: object) -> Topology:
         faults += broken
     if faults or written.faults or topology is None:
         raise TopologyError((*written.faults, *_in_file(written, faults)))
-    topology._warnings = _in_file(written, warnings)
+    topology._warnings = (*deprecated, *_in_file(written, warnings))
     topology._places = tuple(written.in_file(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.of_those_that_stay()
 

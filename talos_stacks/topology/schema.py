@@ -74,6 +74,7 @@ def stack_schema() -> dict[str, Any]:
     for kind in PLATFORMS.values():
         _in_short(definitions[kind.node.__name__])
         definitions[kind.kind] |= _ROLES_OF_ALL
+    _allow_deprecated_key(definitions["Waiver"], "rule", "check")
     definitions["cluster"] = _cluster()
     keys = {CLUSTER_KEY: {"$ref": "#/$defs/cluster"}, FOUNDATION_KEY: {"$ref": "#/$defs/foundation"}}
     return {
@@ -96,6 +97,13 @@ def _in_short(node: dict[str, Any]) -> None:
         "count": {**whole, "description": "How many machines this entry is, with numbers behind the name."},
         "from": {**whole, "description": "The first of these numbers; 1 when left out."},
     }
+
+
+def _allow_deprecated_key(definition: dict[str, Any], old: str, new: str) -> None:
+    """Accept exactly one of a required key and its former name."""
+    definition["properties"][old] = {"type": "string", "deprecated": True, "description": f"Deprecated: use `{new}`."}
+    definition["required"].remove(new)
+    definition["oneOf"] = [{"required": [new]}, {"required": [old]}]
 
 
 def _cluster() -> dict[str, Any]:

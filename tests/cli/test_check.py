@@ -49,6 +49,8 @@ def test_findings_as_json_have_stack_check_node_file_line_value_and_cure(checkou
         "value": "true:NoSchedule",
         "message": "a worker may not give itself the taint gpu",
         "cure": "use machine.kubelet.extraConfig.registerWithTaints, which counts when the node registers",
+        "rule": finding["check"],
+        "remedy": finding["cure"],
     }
 
 

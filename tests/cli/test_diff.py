@@ -52,7 +52,7 @@ class TestFolders:
     def test_without_origins_on_both_sides_no_file_is_named(self, run: Run, checkout: Path) -> None:
         own = checkout / "patches/worker/70-own.yaml"
         own.write_text(PATCH)
-        assert run("render", "--stack", "lab", "--out", "a")[0] == 0
+        assert run("render", "--stack", "lab", "--out", "a", "--no-origins")[0] == 0
         own.unlink()
         assert run("render", "--stack", "lab", "--out", "b", "--origins")[0] == 0
         for old, new, sign, values in (("a", "b", "-", '"262144"'), ("b", "a", "+", '"262144"')):

@@ -245,14 +245,15 @@ def test_files_are_copied_where_there_are_no_links(run: Run, checkout: Path, mon
     after = tree(checkout / "out/lab")
     assert {name for name in before if after.get(name) != before[name]} == {
         "lab-worker-01/final.yaml",
+        "lab-worker-01/origins.json",
         *(name for name in before if name.startswith("lab-worker-01/") and name not in after),
     }
 
 
-def test_origins_are_written_where_they_are_asked_for(run: Run, checkout: Path) -> None:
-    assert run("render", "--stack", "lab")[0] == 0
+def test_origins_are_written_unless_disabled(run: Run, checkout: Path) -> None:
+    assert run("render", "--stack", "lab", "--no-origins")[0] == 0
     assert not list((checkout / "out").rglob("origins.json"))
-    assert run("render", "--stack", "lab", "--origins")[0] == 0
+    assert run("render", "--stack", "lab")[0] == 0
     assert len(list((checkout / "out").rglob("origins.json"))) == 5
 
 

@@ -1,4 +1,4 @@
-"""A deprecated name, for editable installs. See talos_stacks/deprecated.py."""
+"""A deprecated name, for editable installs. See talos_stacks/deprecated/."""
 
 from talos_stacks.deprecated import forward, run
 

@@ -15,6 +15,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from talos_stacks.machineconfig.placeholder import holds_placeholder
 from talos_stacks.machineconfig.templates.allowed_attributes import names_of
 from talos_stacks.machineconfig.templates.allowed_syntax import checked
+from talos_stacks.machineconfig.templates.deprecated import find_variable
 from talos_stacks.machineconfig.templates.filters import COUNTING, FILTERS, TESTS, written
 from talos_stacks.machineconfig.templates.limits import Bounded, check_sum, looks_into_a_secret
 from talos_stacks.machineconfig.templates.undefined import Unknown
@@ -48,6 +49,8 @@ class Sandbox(ImmutableSandboxedEnvironment):
                 return getattr(obj, attribute)
             except AttributeError:
                 return self.undefined(obj=obj, name=attribute)
+        if variable := find_variable(obj, attribute):
+            return variable.value(obj)
         return self._item(obj, attribute)
 
     def getitem(self, obj: Any, argument: Any) -> Any:

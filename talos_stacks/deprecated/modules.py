@@ -2,37 +2,16 @@
 
 import runpy
 import sys
-import warnings
 from collections.abc import Sequence
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
+from pkgutil import resolve_name
 from types import CodeType, ModuleType
 from typing import Any
 
-MODULES = {
-    "adoption": "talos_stacks.migration.talos",
-    "bench": "tools.bench",
-    "cli": "talos_stacks.cli",
-    "components": "talos_stacks.components",
-    "engine": "talos_stacks.pulumi_cli",
-    "findings": "talos_stacks.findings",
-    "kubeadm": "talos_stacks.migration.kubeadm",
-    "kubeapi": "talos_stacks.clients.kubernetes",
-    "lab": "talos_stacks.simulator",
-    "lab.engine": "talos_stacks.pulumi_cli",
-    "machineconfig": "talos_stacks.machineconfig",
-    "machinery": "talos_stacks.machinery",
-    "nodelist": "talos_stacks.topology.node_ranges",
-    "page": "talos_stacks.cli.html_report",
-    "scalewayapi": "talos_stacks.clients.scaleway",
-    "snapshots": "talos_stacks.lifecycle.snapshots",
-    "stackfile": "talos_stacks.topology.stackfile",
-    "talosapi": "talos_stacks.clients.talos",
-    "topology": "talos_stacks.topology",
-    "versioning": "talos_stacks.versions",
-}
-"""Old module names and their successors. A submodule that is not listed follows its package."""
+from talos_stacks.deprecated.members import warn
+from talos_stacks.deprecated.names import COMMANDS, MODULES, NAMES
 
 
 class _Alias(ModuleType):
@@ -44,6 +23,11 @@ class _Alias(ModuleType):
         vars(self).update(__path__=[], _target=import_module(_successor(name)))
 
     def __getattr__(self, name: str) -> Any:
+        if successor := NAMES.get(f"{self.__name__}.{name}"):
+            warn(f"{self.__name__}.{name}", successor)
+            return resolve_name(successor)
+        if name == "__all__":  # for `from module import *`
+            return [public for public in dir(self._target) if not public.startswith("_")]
         return getattr(self._target, name)
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -70,7 +54,7 @@ class _Finder:
 
     def exec_module(self, module: ModuleType) -> None:
         if module.__name__ in MODULES:
-            _warn(module.__name__)
+            warn(module.__name__, MODULES[module.__name__])
 
     def get_code(self, name: str) -> CodeType:
         """Return the code that ``python -m NAME`` runs."""
@@ -85,17 +69,18 @@ def install() -> None:
 def forward(name: str) -> None:
     """Replace the module that is being imported under an old name with an alias of its successor."""
     sys.modules[name] = _Alias(name)
+    if name != "components":  # a checkout still has that folder
+        warn(name, MODULES[name])
 
 
 def run(name: str) -> None:
     """Run the successor of a module as ``python -m`` does."""
-    runpy.run_module(_successor(name), run_name="__main__", alter_sys=True)
+    successor = _successor(name)
+    command = COMMANDS.get(name, f"python -m {successor}")
+    sys.stderr.write(f"warning: python -m {name} is deprecated; use {command}\n")
+    runpy.run_module(successor, run_name="__main__", alter_sys=True)
 
 
 def _successor(name: str) -> str:
     parent, _, child = name.rpartition(".")
     return MODULES.get(name) or f"{_successor(parent)}.{child}"
-
-
-def _warn(name: str) -> None:
-    warnings.warn(f"module {name} is deprecated; use {_successor(name)}", DeprecationWarning, stacklevel=3)

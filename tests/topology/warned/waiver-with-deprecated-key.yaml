@@ -1,4 +1,4 @@
-# waivers[0].rule: is not a key here; write check, which is its name now
+# waivers[0].rule: is deprecated; rename it to "check"
 config:
   talos-stacks:cluster:
     name: demo
@@ -13,7 +13,6 @@ config:
       endpoint: https://pve.example.internal:8006
       host: pve
       datastore: local-lvm
-      pciMappings: [gpu0]
     nodes:
     - {name: cp-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192}
     - {name: worker-01, role: worker, address: 192.168.1.131, cores: 4, memory: 8192}

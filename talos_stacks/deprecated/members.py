@@ -1,0 +1,59 @@
+"""Keep the old names of attributes and keyword arguments working."""
+
+import functools
+import inspect
+import warnings
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+T = TypeVar("T", bound=Callable[..., Any])
+
+
+def warn(name: str, successor: str) -> None:
+    """Issue a DeprecationWarning at the first caller outside of this package and the import system."""
+    level, frame = 1, inspect.currentframe()
+    while frame and frame.f_globals.get("__package__") in (__package__, "importlib"):
+        level += frame.f_globals["__package__"] == __package__  # `warnings` skips the import system by itself
+        frame = frame.f_back
+    warnings.warn(f"{name} is deprecated; use {successor}", DeprecationWarning, stacklevel=level)
+
+
+def renamed(**successors: str) -> Callable[[T], T]:
+    """Accept old names, given as ``old="new"``: a function's keyword arguments, or a class's and its attributes."""
+
+    def decorate(target: Any) -> Any:
+        if not inspect.isclass(target):
+            return _accept_old_keywords(target, target.__qualname__, successors)
+        for old, new in successors.items():
+            setattr(target, old, _Alias(f"{target.__name__}.{old}", new))
+        if set(successors.values()) & set(inspect.signature(target.__init__).parameters):
+            target.__init__ = _accept_old_keywords(target.__init__, target.__name__, successors)
+        return target
+
+    return decorate
+
+
+class _Alias:
+    """A read-only attribute, method or class method under its old name."""
+
+    def __init__(self, name: str, successor: str) -> None:
+        self._name, self._successor = name, successor
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is None and not hasattr(owner, self._successor):  # a field, which only instances have
+            return self
+        warn(self._name, self._successor)
+        return getattr(owner if instance is None else instance, self._successor)
+
+
+def _accept_old_keywords(function: Callable[..., Any], name: str, successors: dict[str, str]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def call(*arguments: Any, **keywords: Any) -> Any:
+        if keywords:
+            for old in successors.keys() & keywords.keys():
+                warn(f"{name}({old}=)", f"{successors[old]}=")
+                keywords[successors[old]] = keywords.pop(old)
+        return function(*arguments, **keywords)
+
+    vars(call)["renamed"] = successors
+    return call
