@@ -149,7 +149,7 @@ def test_the_examples_of_the_manual_are_right_and_renovate_follows_them() -> Non
 
 
 def test_more_than_a_new_machine_takes_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("talos_stacks.machineconfig.checks.final._MESSAGE", 40_000)  # 4 MiB take long to read
+    monkeypatch.setattr("talos_stacks.machineconfig.checks.final._MAX_MESSAGE_SIZE", 40_000)  # 4 MiB take long to read
     large = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: a}}\ndata:\n  a: {'b' * 40_000}\n"
     (line, *_) = refused(tmp_path, {"manifests/own/one.yaml": large}, {"folders": ["own"]})
     assert "and a machine without a configuration takes 40000; the largest: cluster.inlineManifests" in line

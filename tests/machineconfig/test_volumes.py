@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.checks.selectors import holds, names_one
+from talos_stacks.machineconfig.checks.selectors import holds, is_unique_selector
 from tests.machineconfig.stacks import BARE_METAL, refused_and_warned
 
 WHOLE = (
@@ -136,8 +136,10 @@ def test_a_selector_is_computed_as_far_as_the_disk_is_known(expression: str, ans
 
 
 def test_a_selector_names_one_disk_by_what_no_other_has() -> None:
-    assert names_one('disk.serial == "A" && disk.size > 1u') and names_one('"/dev/disk/by-id/a" in disk.symlinks')
-    assert not names_one('disk.model == "A"') and not names_one('disk.serial != "A"')
+    assert is_unique_selector('disk.serial == "A" && disk.size > 1u') and is_unique_selector(
+        '"/dev/disk/by-id/a" in disk.symlinks'
+    )
+    assert not is_unique_selector('disk.model == "A"') and not is_unique_selector('disk.serial != "A"')
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""What patches say of addresses and routes beside those of the topology, which its own rules look at."""
+"""Check the addresses and routes that patches add. The topology rules check those in the stack file."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -12,23 +12,23 @@ from talos_stacks.machineconfig.checks.interfaces import interface_of
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at
 
 _DEVICES = ("machine", "network", "interfaces", "*")
-_LINKS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
-_ASKING = ("DHCPv4Config", "DHCPv6Config")
-_SERVERS = (
+_LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
+_DHCP_KINDS = ("DHCPv4Config", "DHCPv6Config")
+_SERVER_PATHS = (
     ("machine", "network", "nameservers", "*"),
     ("machine", "time", "servers", "*"),
     ("nameservers", "*", "address"),
     ("ntp", "servers", "*"),
 )
-_WITH_SERVERS = (MAIN, "ResolverConfig", "TimeSyncConfig")
-_ANYBODYS = re.compile(r"lo|dummy[0-9]+")
-"""Links that the kernel has by itself, on which many machines may have one address."""
+_SERVER_KINDS = (MAIN, "ResolverConfig", "TimeSyncConfig")
+_LOCAL_LINK = re.compile(r"lo|dummy[0-9]+")
+"""Links that the kernel creates itself. Many nodes may use the same address on them."""
 _Interface = IPv4Interface | IPv6Interface
 
 
 @dataclass(frozen=True)
 class _Link:
-    """A link or a VLAN as one document says it, but for dummies and lo: many machines may have one address there."""
+    """A link or VLAN in one document. Excludes lo and dummy links, where many nodes may use the same address."""
 
     title: str
     path: Path
@@ -36,125 +36,141 @@ class _Link:
 
     @property
     def is_tunnel(self) -> bool:
-        """Whether it is one of WireGuard."""
+        """Whether this is a WireGuard link."""
         return "wireguard" in self.values or self.title.startswith("WireguardConfig")
 
     @property
     def addresses(self) -> Iterator[tuple[Path, _Interface]]:
-        """Each that can be read, with its path."""
-        given = [((*self.path, "addresses", at), each) for at, each in enumerate(self.values.get("addresses") or ())]
-        for path, each in (*given, ((*self.path, "cidr"), self.values.get("cidr"))):
-            address = interface_of(each.get("address") if isinstance(each, dict) else each)
+        """Every valid address, with its path."""
+        entries = [
+            ((*self.path, "addresses", at), entry) for at, entry in enumerate(self.values.get("addresses") or ())
+        ]
+        for path, entry in (*entries, ((*self.path, "cidr"), self.values.get("cidr"))):
+            address = interface_of(entry.get("address") if isinstance(entry, dict) else entry)
             if address:
                 yield path, address
 
 
-def leaves_pods_their_networks(final: Final) -> Iterator[Finding]:
-    """No link has an address of the pods' networks: what is sent there would leave by that link."""
-    yield from _shared(final, "pods")
+def check_pod_subnet_overlap(final: Final) -> Iterator[Finding]:
+    """Reject a link address that overlaps the pod subnets, because pod traffic would leave through that link."""
+    yield from _overlapping_addresses(final, "pod")
 
 
-def leaves_services_their_networks(final: Final) -> Iterator[Finding]:
-    """No link has an address of the services' networks: a service may get the address of a neighbour there."""
-    yield from _shared(final, "services")
+def check_service_subnet_overlap(final: Final) -> Iterator[Finding]:
+    """Warn when a link address overlaps the service subnets, because a Service could get a neighbor's address."""
+    yield from _overlapping_addresses(final, "service")
 
 
-def _shared(final: Final, others: str) -> Iterator[Finding]:
+def _overlapping_addresses(final: Final, owner: str) -> Iterator[Finding]:
     for link in _links(final):
         for path, address in link.addresses:
-            for whose, each in _of_the_cluster(final):
-                if whose == others and address.version == each.version and address.network.overlaps(each):
-                    message = f"{address} shares a network with the {whose}, which have {each}"
-                    cure = "give it an address of another network"
+            for subnet_owner, subnet in _cluster_subnets(final):
+                if subnet_owner == owner and address.version == subnet.version and address.network.overlaps(subnet):
+                    message = f"{address} overlaps the {subnet_owner} subnet {subnet}"
+                    cure = "use an address in another network"
                     yield final.finding(message, cure, title=link.title, path=path, value=str(address))
 
 
-def asks_servers_outside_of_the_cluster(final: Final) -> Iterator[Finding]:
-    """Not all servers of names, or of time, are among pods and services: a machine needs one before there are any."""
-    for place in _SERVERS:
-        servers = [(*found, _around(final, found[2])) for found in final.all_at(*place, kinds=_WITH_SERVERS)]
-        for title, path, server, around in servers if all(around for *_, around in servers) else ():
-            message = f"{server} is in {around}, and a machine needs a server before there are any"
-            yield final.finding(
-                message, "name one outside of the cluster, too", title=title, path=path, value=str(server)
-            )
+def check_external_servers(final: Final) -> Iterator[Finding]:
+    """Reject DNS or NTP servers that are all inside the cluster, because a node needs them before any pod runs."""
+    for server_path in _SERVER_PATHS:
+        servers = [
+            (*match, _enclosing_subnet(final, match[2])) for match in final.all_at(*server_path, kinds=_SERVER_KINDS)
+        ]
+        for title, path, server, subnet in servers if all(subnet for *_, subnet in servers) else ():
+            message = f"{server} is in {subnet}, but the node needs a server before any pod runs"
+            yield final.finding(message, "add a server outside the cluster", title=title, path=path, value=str(server))
 
 
-def _around(final: Final, server: object) -> str:
-    """The network of pods or services that a server is in; nothing for one outside of the cluster."""
+def _enclosing_subnet(final: Final, server: object) -> str:
+    """Describe the pod or service subnet that contains a server, or return "" if it is outside the cluster."""
     address = interface_of(server)
-    known = (
-        f"{each}, the network of {whose}" for whose, each in _of_the_cluster(final) if address and address.ip in each
-    )
-    return next(known, "")
+    subnets = _cluster_subnets(final)
+    return next((f"the {owner} subnet {subnet}" for owner, subnet in subnets if address and address.ip in subnet), "")
 
 
-def leads_the_endpoints_name_to_the_endpoint(final: Final) -> Iterator[Finding]:
-    """A host entry for the endpoint's name has an address at which the stack has the API: the machine asks no other."""
+def check_endpoint_host_entry(final: Final) -> Iterator[Finding]:
+    """Warn when a static host entry points the endpoint's hostname at an address that does not serve the API.
+
+    The node uses the host entry and never queries DNS for that name.
+    """
     network, platform = final.topology.network, final.topology.platform
     shared = {*network.vips, *final.topology.api_server.load_balancers, *platform.entrances}
-    planes = final.topology.controlplanes
-    own = {address for node in planes if node == final.node or len(planes) == 1 for address in node.addresses}
-    for title, path, given, names in _hosts(final):
-        address = interface_of(given)
+    control_planes = final.topology.controlplanes
+    own = {
+        address
+        for node in control_planes
+        if node == final.node or len(control_planes) == 1
+        for address in node.addresses
+    }
+    for title, path, ip, names in _host_entries(final):
+        address = interface_of(ip)
         if not shared or address is None or final.topology.endpoint.host not in map(str.lower, names):
             continue
         if address.ip not in shared | own and not (final.node.is_controlplane and address.ip.is_loopback):
-            message = f"{final.topology.endpoint.host} is the name of the endpoint, and {address.ip} is not its address"
-            cure = f"take the name out, or give it {' or '.join(sorted(map(str, shared)))}"
-            yield final.finding(message, cure, title=title, path=path, value=given)
+            message = f"maps the endpoint hostname {final.topology.endpoint.host} to the wrong address {address.ip}"
+            cure = f"remove the hostname, or map it to {' or '.join(sorted(map(str, shared)))}"
+            yield final.finding(message, cure, title=title, path=path, value=ip)
 
 
-def reaches_its_routers(final: Final) -> Iterator[Finding]:
-    """A route's IPv4 gateway is in a network of its link: the kernel refuses any other, and the route is missing.
+def check_route_gateways(final: Final) -> Iterator[Finding]:
+    """Reject a route whose IPv4 gateway is outside the link's networks, because the kernel does not add it.
 
-    Routers tell a link networks of IPv6 that no configuration has. A VRF's gateways are beside its ports.
+    IPv6 is not checked: router advertisements add prefixes that are in no config. A VRF is not checked either, because
+    its gateways are on its member links.
     """
-    asking = {document.name for document in final.configuration.documents if document.kind in _ASKING}
+    dhcp_links = {document.name for document in final.configuration.documents if document.kind in _DHCP_KINDS}
     for link in _links(final):
         networks = [address.network for _, address in link.addresses]
         is_vrf = link.title.startswith("VRFConfig")
-        if not networks or is_vrf or link.values.get("dhcp") or link.values.get("name") in asking:
+        if not networks or is_vrf or link.values.get("dhcp") or link.values.get("name") in dhcp_links:
             continue
         routes = [
             (path, route, interface_of(route.get("gateway"))) for path, route in all_at(link.values, "routes", "*")
         ]
-        direct = (interface_of(route.get("network") or route.get("destination")) for _, route, by in routes if not by)
-        own = [each for each in (*networks, *(to.network for to in direct if to)) if each.version == 4]
+        direct = (
+            interface_of(route.get("network") or route.get("destination"))
+            for _, route, gateway in routes
+            if not gateway
+        )
+        reachable = [
+            network for network in (*networks, *(target.network for target in direct if target)) if network.version == 4
+        ]
         for path, _, router in routes:
-            if router and router.version == 4 and own and not any(router.ip in each for each in own):
-                message = f"the gateway {router.ip} is in none of the networks of its link"
-                cure = "name a router that the link reaches, or give the link an address beside it"
-                where = (*link.path, *path, "gateway")
-                yield final.finding(message, cure, title=link.title, path=where, value=str(router.ip))
+            if router and router.version == 4 and reachable and not any(router.ip in network for network in reachable):
+                message = f"gateway {router.ip} is not in any network of its link"
+                cure = "use a gateway that the link can reach, or give the link an address in the gateway's network"
+                gateway_path = (*link.path, *path, "gateway")
+                yield final.finding(message, cure, title=link.title, path=gateway_path, value=str(router.ip))
 
 
-def have_addresses_of_their_own(finals: Sequence[Final]) -> Iterator[Finding]:
-    """No two machines have one address, as they get from a patch for several of them."""
+def check_duplicate_addresses(finals: Sequence[Final]) -> Iterator[Finding]:
+    """Reject an address that is assigned to two nodes, as happens when a shared patch sets it."""
     first: dict[object, Final] = {}
     for final in finals:
         for link in _links(final):
             for path, address in link.addresses:
-                is_the_topologys = final.topology.network.network_of(address.ip) is not None
+                is_node_network = final.topology.network.network_of(address.ip) is not None
                 other = first.setdefault(address.ip, final)
-                # A VPN's servers may give all their clients one address.
-                is_alone = address.network.num_addresses == 1 and link.is_tunnel
-                if other is final or is_the_topologys or address.ip.is_link_local or is_alone:
+                # A VPN provider may assign the same address to all its clients.
+                is_vpn_client = address.network.num_addresses == 1 and link.is_tunnel
+                if other is final or is_node_network or address.ip.is_link_local or is_vpn_client:
                     continue
-                message = f"{address.ip} is an address of {other.node.name} too"
-                cure = "give each machine its own, in otherLinks in the stack file or in a patch in node/"
-                found = final.finding(message, cure, title=link.title, path=path, value=str(address))
-                if not final.is_about_a_placeholder(found):
-                    yield found
+                message = f"{address.ip} is also assigned to {other.node.name}"
+                cure = "give each node its own address, with otherLinks in the stack file or with a patch in node/"
+                finding = final.finding(message, cure, title=link.title, path=path, value=str(address))
+                if not final.is_about_a_placeholder(finding):
+                    yield finding
 
 
-def _of_the_cluster(final: Final) -> list[tuple[str, IPv4Network | IPv6Network]]:
+def _cluster_subnets(final: Final) -> list[tuple[str, IPv4Network | IPv6Network]]:
     network = final.topology.network
-    return [("pods", each) for each in network.pod_subnets] + [("services", each) for each in network.service_subnets]
+    pods = [("pod", subnet) for subnet in network.pod_subnets]
+    return pods + [("service", subnet) for subnet in network.service_subnets]
 
 
-def _hosts(final: Final) -> Iterator[tuple[str, Path, str, list[str]]]:
-    """Each host entry: its document, the place of its address, the address and its names."""
+def _host_entries(final: Final) -> Iterator[tuple[str, Path, str, list[str]]]:
+    """Yield the document title, address path, address and hostnames of each static host entry."""
     for title, path, entry in final.all_at("machine", "network", "extraHostEntries", "*"):
         yield title, (*path, "ip"), str(entry.get("ip")), entry.get("aliases") or []
     for document in final.configuration.of_kind("StaticHostConfig"):
@@ -163,9 +179,9 @@ def _hosts(final: Final) -> Iterator[tuple[str, Path, str, list[str]]]:
 
 def _links(final: Final) -> Iterator[_Link]:
     for title, path, device in final.all_at(*_DEVICES):
-        if not device.get("dummy") and not _ANYBODYS.fullmatch(device.get("interface") or ""):
+        if not device.get("dummy") and not _LOCAL_LINK.fullmatch(device.get("interface") or ""):
             yield _Link(title, path, device)
             yield from (_Link(title, (*path, *below), vlan) for below, vlan in all_at(device, "vlans", "*"))
     for document in final.configuration.documents:
-        if document.kind in _LINKS and not _ANYBODYS.fullmatch(document.name):
+        if document.kind in _LINK_KINDS and not _LOCAL_LINK.fullmatch(document.name):
             yield _Link(document.title, (), document.values)

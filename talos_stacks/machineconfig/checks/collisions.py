@@ -1,23 +1,23 @@
-"""Documents that collide: with one of their own name, with another kind, with a field of the main document."""
+"""Check for documents that conflict with a duplicate, with another kind, or with a v1alpha1 field."""
 
 import re
 from collections.abc import Iterator
 from dataclasses import replace
 
 from talos_stacks.findings import Finding, written
-from talos_stacks.machineconfig.checks.contract_format import BY_HAND
-from talos_stacks.machineconfig.checks.node_patches import Part, Subject
+from talos_stacks.machineconfig.checks.contract_format import REPLACEMENT_ADVICE
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import deletes_whole
 from talos_stacks.machineconfig.templates.context import DOCUMENTS
 
-# Kinds of which one name can have only one (machinery, ConflictsWithKinds; volumes are mounted at /var/mnt/NAME).
-_RIVALS = (
+# Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
+_CONFLICTING_KINDS = (
     ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig"),
     ("Layer2VIPConfig", "HCloudVIPConfig"),
     ("BondConfig", "BridgeConfig", "DummyLinkConfig", "LinkConfig", "VLANConfig", "VRFConfig", "WireguardConfig"),
 )
-# Kinds and the fields of the main document that say the same (machinery, V1Alpha1ConflictValidate).
-FIELDS = (
+# Kinds and the v1alpha1 fields that they conflict with (V1Alpha1ConflictValidate in Talos's machinery).
+CONFLICTING_FIELDS = (
     ("ResolverConfig", ("machine", "network", "nameservers")),
     ("ResolverConfig", ("machine", "network", "searchDomains")),
     ("ResolverConfig", ("machine", "network", "disableSearchDomain")),
@@ -36,54 +36,59 @@ _VOLUMES = (
 _VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 
 
-def is_described_once_in_a_level(subject: Subject) -> Iterator[Finding]:
-    """A kind and name is there once in a file, and once in a level where it has a name; across levels it merges."""
-    files: dict[tuple[str, str, str], Part] = {}
-    levels: dict[tuple[str, str, str], Part] = {}
-    for part in subject.parts:
+def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a document that appears twice in one file, or a named document that appears twice in one patch layer.
+
+    Documents in different layers are merged.
+    """
+    files: dict[tuple[str, str, str], PatchPart] = {}
+    levels: dict[tuple[str, str, str], PatchPart] = {}
+    for part in node_patches.parts:
         document = part.document
         if not document.is_mapping or deletes_whole(document):
             continue
         file_key = (part.patch.source, document.kind, document.name)
         level_key = (part.level, document.kind, document.name)
         other = files.get(file_key) or (levels.get(level_key) if document.name else None)
-        # A chart is several patches of one file.
+        # One chart file is split into several patches.
         if other is not None and (other.patch is part.patch or other.patch.source != part.patch.source):
-            message = f"{document.title} is described twice in this level, after {other.place}"
-            yield subject.finding(part, None, message, "make one document of them")
+            message = f"{document.title} is already defined in this layer, at {other.place}"
+            yield node_patches.finding(part, None, message, "merge the two documents")
         files.setdefault(file_key, part)
         levels.setdefault(level_key, part)
 
 
-def has_no_rival(subject: Subject) -> Iterator[Finding]:
-    """No other document claims the same volume, link or address under another kind."""
-    for kinds in _RIVALS:
-        first: dict[str, Part] = {}
-        for part in subject.of_kind(*kinds):
+def check_conflicting_kinds(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject two documents of different kinds that claim the same volume, link or address."""
+    for kinds in _CONFLICTING_KINDS:
+        first: dict[str, PatchPart] = {}
+        for part in node_patches.of_kind(*kinds):
             other = first.setdefault(part.document.name, part)
             if other.document.kind != part.document.kind:
-                message = f"{part.title} collides with {other.title}, {other.place}"
-                yield subject.finding(part, None, message, "keep one of the two, or give one another name")
+                message = f"{part.title} conflicts with {other.title} at {other.place}"
+                yield node_patches.finding(part, None, message, "remove or rename one of them")
 
 
-def is_not_said_in_machine_too(subject: Subject) -> Iterator[Finding]:
-    """A document does not repeat what the field that it replaces says."""
-    contract = subject.topology.versions.contract
-    for kind, path in FIELDS:
-        for part in subject.of_kind(kind):
-            for other, entry in subject.fields(*path):
-                if not entry.is_empty and not (path in BY_HAND and contract >= DOCUMENTS):  # its own check says it
-                    message = f"{kind} collides with {written(path)}, {other.place_of(entry)}"
-                    finding = subject.finding(part, None, message, "say it in one of the two places")
+def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a document that is used together with the v1alpha1 field that it replaces."""
+    contract = node_patches.topology.versions.contract
+    for kind, path in CONFLICTING_FIELDS:
+        for part in node_patches.of_kind(kind):
+            for other, entry in node_patches.fields(*path):
+                if not entry.is_empty and not (
+                    path in REPLACEMENT_ADVICE and contract >= DOCUMENTS
+                ):  # see form-of-contract
+                    message = f"{kind} conflicts with {written(path)} at {other.place_of(entry)}"
+                    finding = node_patches.finding(part, None, message, "set it in only one of them")
                     place = replace(finding.place, document=other.document.place, path=entry.path)
                     yield replace(finding, place=place)
 
 
-def has_a_possible_volume_name(subject: Subject) -> Iterator[Finding]:
-    """A volume's name becomes a partition label: letters, digits, hyphens, at most 34."""
-    for part in subject.of_kind(*_VOLUMES):
+def check_volume_names(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a volume name that is not a valid partition label: 1 to 34 letters, digits and hyphens."""
+    for part in node_patches.of_kind(*_VOLUMES):
         if not _VOLUME_NAME.fullmatch(part.document.name):
             name = part.document.root.get("name")
-            shown = part.shown(name) if name else "nothing"
-            message = f"{part.document.kind} cannot be called {shown}"
-            yield subject.finding(part, name, message, "use 1 to 34 letters, digits and hyphens")
+            shown = part.shown(name) if name else "(empty)"
+            message = f"invalid {part.document.kind} name {shown}"
+            yield node_patches.finding(part, name, message, "use 1 to 34 letters, digits and hyphens")

@@ -1,4 +1,4 @@
-"""kubelet, etcd and the control plane: arguments that are Talos's own, and settings that kubelet does not take."""
+"""Check the arguments and settings of the kubelet, etcd and the control plane components."""
 
 from collections.abc import Iterator
 
@@ -14,108 +14,109 @@ COMPONENTS = {
     "controllerManager": "the controller manager",
     "scheduler": "the scheduler",
 }
-"""What runs as pods of the control plane, by its section of `cluster`."""
-_PLACES = {
+"""The control plane static pods, by their key under ``cluster``."""
+_COMPONENT_PATHS = {
     ("machine", "kubelet"): "kubelet",
     ("cluster", "etcd"): "etcd",
     **{("cluster", section): name for section, name in COMPONENTS.items()},
 }
 _AUTHORIZATION = "authorization-mode"
 _ETCD = ("cluster", "etcd", "extraArgs")
-_FROM_TALOS = "Talos itself tells each member what the others are"
-_AGAINST_MEMBERS = {
-    "force-new-cluster": "every control plane that starts would leave the others and begin a cluster of its own",
-    **dict.fromkeys(("initial-cluster", "initial-cluster-state", "discovery", "discovery-srv"), _FROM_TALOS),
-    "unsafe-no-fsync": "a member would lose what it has voted for when its power fails",
+_MANAGED_BY_TALOS = "Talos manages etcd membership"
+_UNSAFE_ETCD_ARGUMENTS = {
+    "force-new-cluster": "every control plane node would leave the cluster at startup and form its own",
+    **dict.fromkeys(("initial-cluster", "initial-cluster-state", "discovery", "discovery-srv"), _MANAGED_BY_TALOS),
+    "unsafe-no-fsync": "a member would lose acknowledged writes on power failure",
 }
-"""Arguments of etcd that cost its data or its majority, and why."""
+"""etcd arguments that risk data or quorum loss, with the reason."""
 _HEARTBEAT, _ELECTION = ("heartbeat-interval", 100), ("election-timeout", 1000)
-"""Arguments of etcd in milliseconds, with their defaults."""
+"""etcd timing arguments and their defaults, in milliseconds."""
 _SETTINGS = ("machine", "kubelet", "extraConfig")
 _TAINTS = ("machine", "kubelet", "extraArgs", "register-with-taints")
 
 
-def leaves_talos_its_arguments(final: Final) -> Iterator[Finding]:
-    """No argument is one that Talos sets itself: with another value, the component that gets it does not start."""
+def check_reserved_arguments(final: Final) -> Iterator[Finding]:
+    """Reject extraArgs that Talos sets itself, because the component does not start if they are overridden."""
     release = release_of(str(final.topology.talos_of(final.node)))
-    for path, component in _PLACES.items():
-        given = final.find(*path, "extraArgs") or {}
-        for argument in sorted(own_arguments(path[-1], release) & given.keys()):
-            message = f"{component} does not start with {argument}, which Talos sets itself"
-            yield final.finding(message, "take it out", path=(*path, "extraArgs", argument))
+    for path, component in _COMPONENT_PATHS.items():
+        arguments = final.find(*path, "extraArgs") or {}
+        for argument in sorted(own_arguments(path[-1], release) & arguments.keys()):
+            message = f"{component} will not start: Talos manages the argument {argument}"
+            yield final.finding(message, "remove it", path=(*path, "extraArgs", argument))
 
 
-def has_arguments_that_start_it(final: Final) -> Iterator[Finding]:
-    """Arguments have no dashes in front, and those for OIDC name issuer and client: nothing starts with any others."""
-    for path, component in _PLACES.items():
-        given = final.find(*path, "extraArgs") or {}
-        for argument in given:
+def check_argument_syntax(final: Final) -> Iterator[Finding]:
+    """Reject extraArgs with leading dashes, and OIDC arguments that lack the issuer or the client ID."""
+    for path, component in _COMPONENT_PATHS.items():
+        arguments = final.find(*path, "extraArgs") or {}
+        for argument in arguments:
             if argument.startswith("-"):
-                message, cure = f"{component} does not start with {argument}", f"write {argument.lstrip('-')}"
+                message = f"{component} will not start: the argument {argument} has leading dashes"
+                cure = f"use {argument.lstrip('-')}"
                 yield final.finding(message, cure, path=(*path, "extraArgs", argument))
-        oidc = [argument for argument in given if argument.startswith("oidc-")]
-        for wanted in ("oidc-issuer-url", "oidc-client-id") if oidc else ():
-            if not given.get(wanted):
-                message = f"{component} does not start with {oidc[0]} and without {wanted}"
-                cure = "set apiServer.oidc in the stack file, which has both"
+        oidc = [argument for argument in arguments if argument.startswith("oidc-")]
+        for required in ("oidc-issuer-url", "oidc-client-id") if oidc else ():
+            if not arguments.get(required):
+                message = f"{component} will not start: {oidc[0]} requires {required}"
+                cure = "use apiServer.oidc in the stack file, which sets both"
                 yield final.finding(message, cure, path=(*path, "extraArgs", oidc[0]))
 
 
-def asks_who_may_do_what(final: Final) -> Iterator[Finding]:
-    """No argument lets everybody who reaches the API server or a kubelet do everything."""
+def check_authorization_mode(final: Final) -> Iterator[Finding]:
+    """Reject the authorization mode AlwaysAllow on the API server and the kubelet."""
     for path in (("cluster", "apiServer"), ("machine", "kubelet")):
-        place = (*path, "extraArgs", _AUTHORIZATION)
-        given = final.find(*place) or ()
-        if "AlwaysAllow" in ",".join([given] if isinstance(given, str) else given).split(","):
-            message = f"{_PLACES[path]} lets everybody do everything with {_AUTHORIZATION} AlwaysAllow"
-            yield final.finding(message, "take it out", path=place)
+        mode_path = (*path, "extraArgs", _AUTHORIZATION)
+        modes = final.find(*mode_path) or ()
+        if "AlwaysAllow" in ",".join([modes] if isinstance(modes, str) else modes).split(","):
+            message = f"{_AUTHORIZATION} AlwaysAllow gives every client full access to {_COMPONENT_PATHS[path]}"
+            yield final.finding(message, "remove it", path=mode_path)
 
 
-def keeps_the_members_of_etcd(final: Final) -> Iterator[Finding]:
-    """No argument of etcd costs its data or its majority: who its members are is Talos's to say."""
-    given = final.find(*_ETCD) or {}
-    for argument, why in _AGAINST_MEMBERS.items():
-        if argument in given and _text(given[argument]) != "false":
-            yield final.finding(f"{argument} must not be given to etcd: {why}", "take it out", path=(*_ETCD, argument))
-    heartbeat, election = (_text(given.get(name, default)) for name, default in (_HEARTBEAT, _ELECTION))
+def check_etcd_arguments(final: Final) -> Iterator[Finding]:
+    """Reject etcd arguments that risk data or quorum loss, override membership, or keep etcd from starting."""
+    arguments = final.find(*_ETCD) or {}
+    for argument, reason in _UNSAFE_ETCD_ARGUMENTS.items():
+        if argument in arguments and _argument_value(arguments[argument]) != "false":
+            yield final.finding(f"unsafe etcd argument {argument}: {reason}", "remove it", path=(*_ETCD, argument))
+    heartbeat, election = (_argument_value(arguments.get(name, default)) for name, default in (_HEARTBEAT, _ELECTION))
     if heartbeat.isdecimal() and election.isdecimal() and int(election) < 5 * int(heartbeat):
-        name = next(name for name, _ in (_ELECTION, _HEARTBEAT) if name in given)
-        message = f"etcd does not start with an election-timeout of {election} and a heartbeat-interval of {heartbeat}"
-        cure = f"give it an election-timeout of {5 * int(heartbeat)} or more"
+        name = next(name for name, _ in (_ELECTION, _HEARTBEAT) if name in arguments)
+        message = f"etcd will not start: election-timeout {election} is too short for heartbeat-interval {heartbeat}"
+        cure = f"set election-timeout to at least {5 * int(heartbeat)}"
         yield final.finding(message, cure, path=(*_ETCD, name))
 
 
-def _text(given: object) -> str:
-    """An argument; of several under one name the last counts."""
-    return str(given[-1] if isinstance(given, list) and given else given).lower()
+def _argument_value(value: object) -> str:
+    """Return an argument's value in lowercase. If the argument is repeated, the last value wins."""
+    return str(value[-1] if isinstance(value, list) and value else value).lower()
 
 
-def lets_kubelet_read_its_settings(final: Final) -> Iterator[Finding]:
-    """kubelet's settings have names and types that Kubernetes knows: with any other Talos does not start it."""
+def check_kubelet_settings(final: Final) -> Iterator[Finding]:
+    """Reject kubelet extraConfig settings with an unknown name or a wrong type, because the kubelet does not start."""
     for name, value in (final.find(*_SETTINGS) or {}).items():
-        wanted, path = SETTINGS.get(name), (*_SETTINGS, name)
-        if wanted is None:
-            cure = f"correct it{near(str(name), SETTINGS)}"
-            yield final.finding(f"kubelet has no setting {name}, and does not start", cure, path=path)
-        elif not fits(value, wanted):
-            yield final.finding(f"{name} must be {wanted}, or kubelet does not start", "correct it", path=path)
+        expected, path = SETTINGS.get(name), (*_SETTINGS, name)
+        if expected is None:
+            message = f"the kubelet will not start: unknown setting {name}"
+            yield final.finding(message, f"fix the name{near(str(name), SETTINGS)}", path=path)
+        elif not fits(value, expected):
+            yield final.finding(f"the kubelet will not start: {name} must be {expected}", "fix the value", path=path)
 
 
-def registers_with_taints_that_there_are(final: Final) -> Iterator[Finding]:
-    """The taints that kubelet registers a machine with have keys and effects that Kubernetes takes."""
-    given = final.find(*_TAINTS) or ()
-    arguments = ",".join([given] if isinstance(given, str) else given)
+def check_registration_taints(final: Final) -> Iterator[Finding]:
+    """Reject kubelet registration taints whose key or effect is not valid in Kubernetes."""
+    configured = final.find(*_TAINTS) or ()
+    arguments = ",".join([configured] if isinstance(configured, str) else configured)
     taints: list[tuple[Path, str, str]] = []
     for taint in arguments.split(",") if arguments else ():
         key, _, effect = taint.rpartition(":")
         taints.append((_TAINTS, key.partition("=")[0], effect))
     for index, entry in enumerate(final.find(*_SETTINGS, "registerWithTaints") or ()):
-        place, said = (*_SETTINGS, "registerWithTaints", index), entry if isinstance(entry, dict) else {"key": entry}
-        taints.append((place, str(said.get("key") or ""), str(said.get("effect") or "")))
+        path, fields = (*_SETTINGS, "registerWithTaints", index), entry if isinstance(entry, dict) else {"key": entry}
+        taints.append((path, str(fields.get("key") or ""), str(fields.get("effect") or "")))
     for path, key, effect in taints:
         if problem := key_problem(key):
-            message = f"kubelet registers no machine with a taint whose key {show(key)} {problem}"
-            yield final.finding(message, "correct the key", path=path)
+            message = f"the kubelet cannot register the node: taint key {show(key)} {problem}"
+            yield final.finding(message, "fix the key", path=path)
         elif effect not in EFFECTS:
-            message = f"kubelet registers no machine with a taint whose effect is {show(effect)}"
-            yield final.finding(message, f"write one of {', '.join(EFFECTS)}", path=path)
+            message = f"the kubelet cannot register the node: unknown taint effect {show(effect)}"
+            yield final.finding(message, f"use one of {', '.join(EFFECTS)}", path=path)

@@ -1,11 +1,11 @@
-"""Fields of the main document and documents that say the same: a contract has one of the two, and never both."""
+"""Check that patches use v1alpha1 fields or their replacement documents, whichever the version contract requires."""
 
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, written
 from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.checks.node_patches import Part, Subject
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.templates.context import DOCUMENTS
@@ -14,8 +14,8 @@ from talos_stacks.machinery.fields import MOVES, Move, field_of
 from talos_stacks.machinery.values import get
 
 MOVED = tuple(move for move in MOVES if any(move.field[: len(place)] == place for place in rivals(move.kind)))
-"""Fields that may not be there beside the document."""
-BY_HAND: dict[tuple[str, ...], str] = {
+"""Fields that conflict with their replacement document."""
+REPLACEMENT_ADVICE: dict[tuple[str, ...], str] = {
     ("machine", "install", "disk"): "provisioning.diskSelector in an UnattendedInstallConfig",
     ("machine", "network", "interfaces"): "a LinkConfig, a BondConfig or a VLANConfig",
     ("machine", "network", "searchDomains"): "searchDomains.domains in a ResolverConfig",
@@ -24,15 +24,15 @@ BY_HAND: dict[tuple[str, ...], str] = {
     ("cluster", "apiServer", "admissionControl"): "a KubeAdmissionControlConfig",
     ("cluster", "apiServer", "authorizationConfig"): "a KubeAuthorizerConfig",
 }
-"""What to write for fields that no one place in a document replaces."""
-_INSTEAD = {**{move.field: f"{written(move.key)} in a {move.kind}" for move in MOVED}, **BY_HAND}
+"""Advice for fields that have no one-to-one replacement in a document."""
+_REPLACEMENTS = {**{move.field: f"{written(move.key)} in a {move.kind}" for move in MOVED}, **REPLACEMENT_ADVICE}
 _KINDS = frozenset(move.kind for move in MOVED)
-_GONE = {
-    ("machine", "kubelet", "extraMounts"): "leave it out: kubelet sees all that is in /var/mnt",
-    **{("cluster", section, "extraVolumes"): "leave it out: nothing can be mounted there" for section in COMPONENTS},
+_REMOVED_FIELDS = {
+    ("machine", "kubelet", "extraMounts"): "remove it: the kubelet already sees everything under /var/mnt",
+    **{("cluster", section, "extraVolumes"): "remove it: extra volumes are not supported" for section in COMPONENTS},
 }
-"""Fields that nothing replaces, and what to do."""
-_WHOLE = {
+"""Fields without a replacement, and the hint for each."""
+_WHOLE_DOCUMENTS = {
     "KubeAdmissionControlConfig": ("cluster", "apiServer", "admissionControl"),
     "KubeAuthorizerConfig": ("cluster", "apiServer", "authorizationConfig"),
     "KubeInlineManifestConfig": ("cluster", "inlineManifests"),
@@ -42,38 +42,40 @@ _WHOLE = {
     **dict.fromkeys(("RegistryAuthConfig", "RegistryTLSConfig"), ("machine", "registries", "config")),
     "RegistryMirrorConfig": ("machine", "registries", "mirrors"),
 }
-"""Kinds whose documents as a whole replace a field, or one of its entries."""
+"""Kinds where a whole document replaces a field, or one entry of a field."""
 _REPLACED = (
     *MOVES,
-    *(Move(kind, (), field) for kind, field in _WHOLE.items()),
+    *(Move(kind, (), field) for kind, field in _WHOLE_DOCUMENTS.items()),
     *(Move("ResolverConfig", (key,), ("machine", "network", key)) for key in ("nameservers", "searchDomains")),
 )
 
 
-def has_the_form_of_the_contract(subject: Subject) -> Iterator[Finding]:
-    """What fields say up to contract v1.13, documents say from v1.14 on: the other form is refused."""
-    contract = subject.topology.versions.contract
-    # Where the machine does not know documents either, the check of their kinds says it.
-    for part in subject.parts if contract < DOCUMENTS <= subject.topology.talos_of(subject.node).contract else ():
+def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a setting in the wrong format for the contract: v1alpha1 fields up to v1.13, documents from v1.14."""
+    contract = node_patches.topology.versions.contract
+    # If the node's Talos release does not know these documents either, unknown-kind reports them.
+    for part in (
+        node_patches.parts if contract < DOCUMENTS <= node_patches.topology.talos_of(node_patches.node).contract else ()
+    ):
         kind = part.document.kind
         for entry in part.document.root.keys if kind in _KINDS else ():
             if field := field_of(kind, entry.path):
-                message = f"{kind} says what fields say under contract {contract}"
-                yield subject.finding(part, entry, message, f"write {written(field)}")
-    for field, wanted in _INSTEAD.items() if contract >= DOCUMENTS else ():
-        for part, given in _said(subject, field):
-            message = f"{written(field)} is said by a document under contract {contract}"
-            yield subject.finding(part, given, message, f"write {wanted}")
-    for field, cure in _GONE.items() if contract >= DOCUMENTS else ():
-        for part, given in _said(subject, field):
-            yield subject.finding(part, given, f"there is no {written(field)} under contract {contract}", cure)
+                message = f"{kind} cannot be used with contract {contract}"
+                yield node_patches.finding(part, entry, message, f"use {written(field)}")
+    for field, replacement in _REPLACEMENTS.items() if contract >= DOCUMENTS else ():
+        for part, entry in _entries_at(node_patches, field):
+            message = f"{written(field)} is replaced by a document in contract {contract}"
+            yield node_patches.finding(part, entry, message, f"use {replacement}")
+    for field, cure in _REMOVED_FIELDS.items() if contract >= DOCUMENTS else ():
+        for part, entry in _entries_at(node_patches, field):
+            yield node_patches.finding(part, entry, f"{written(field)} does not exist in contract {contract}", cure)
 
 
-def deletes_nothing_that_documents_keep(final: Final) -> Iterator[Finding]:
-    """From contract v1.14 on, a section that a patch deletes does not live on in a document."""
+def check_ineffective_deletes(final: Final) -> Iterator[Finding]:
+    """Warn when a patch deletes a v1alpha1 section whose settings are in a separate document from contract v1.14."""
     contract = final.topology.versions.contract
-    subject = Subject(final.topology, final.node, final.patches)
-    for part in subject.main if contract >= DOCUMENTS else ():
+    node_patches = NodePatches(final.topology, final.node, final.patches)
+    for part in node_patches.main if contract >= DOCUMENTS else ():
         for entry in _deleted(part.document.root):
             moves = [move for move in _REPLACED if move.field[: len(entry.path)] == entry.path]
             titles = [
@@ -82,18 +84,19 @@ def deletes_nothing_that_documents_keep(final: Final) -> Iterator[Finding]:
                 if any(move.kind == document.kind and get(document.values, *move.key) for move in moves)
             ]
             if titles:
-                message = f"{written(entry.path)} is not deleted: contract {contract} has it in {', '.join(titles)}"
-                yield subject.finding(part, entry, message, "delete it there, with a patch of that kind")
+                message = f"deleting {written(entry.path)} has no effect: contract {contract} keeps it in "
+                message += ", ".join(titles)
+                yield node_patches.finding(part, entry, message, "delete it with a patch for that document kind")
 
 
 def _deleted(entry: Entry) -> Iterator[Entry]:
-    for each in entry.keys:
-        yield from _deleted(each) if each.get(PATCH) is None else (each,)
+    for child in entry.keys:
+        yield from _deleted(child) if child.get(PATCH) is None else (child,)
 
 
-def _said(subject: Subject, field: tuple[str, ...]) -> Iterator[tuple[Part, Entry]]:
-    """What fragments of the main document say of a field."""
-    for part in subject.main:
-        given = part.document.root.get(*field)
-        if given is not None and not given.is_empty and given.get(PATCH) is None:
-            yield part, given
+def _entries_at(node_patches: NodePatches, field: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
+    """Yield the values that v1alpha1 patches set for a field."""
+    for part in node_patches.main:
+        entry = part.document.root.get(*field)
+        if entry is not None and not entry.is_empty and entry.get(PATCH) is None:
+            yield part, entry

@@ -1,4 +1,4 @@
-"""Volumes that take a whole disk: none that Talos is on, none of another volume, and one that is surely meant."""
+"""Check that volumes select the intended disks, and that whole-disk volumes select unused ones."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -6,16 +6,24 @@ from functools import cached_property
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.checks.selectors import SYSTEM_DISK, Disk, fits, holds, meant, mentions, names_one
+from talos_stacks.machineconfig.checks.selectors import (
+    SYSTEM_DISK,
+    Disk,
+    fits,
+    holds,
+    is_unique_selector,
+    meant,
+    mentions,
+)
 from talos_stacks.machinery.checks.volumes import size_of
-from talos_stacks.topology import Disk as Declared
+from talos_stacks.topology import Disk as DeclaredDisk
 
 _KINDS = ("UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig", "VolumeConfig")
 _MATCH = ("provisioning", "diskSelector", "match")
-_CURE = "match by wwid or serial, as talosctl get disks shows them"
+_HINT = "match by wwid or serial, as shown by talosctl get disks"
 _GIB = 1024**3
 _WRITABLE: Disk = {"readonly": False, "cdrom": False}
-_OF_TYPE: dict[str | None, Disk] = {
+_TYPE_ATTRIBUTES: dict[str | None, Disk] = {
     "hdd": {"rotational": True},
     "ssd": {"rotational": False},
     "nvme": {"transport": "nvme", "rotational": False},
@@ -25,7 +33,7 @@ _OF_TYPE: dict[str | None, Disk] = {
 
 @dataclass(frozen=True)
 class _Volume:
-    """A volume and how it selects its disk."""
+    """A volume and its disk selector."""
 
     title: str
     match: str
@@ -37,33 +45,36 @@ class _Volume:
 
 
 @dataclass(frozen=True)
-class _Node:
-    """The volumes of a node, and what is known of its disks."""
+class _NodeDisks:
+    """A node's volumes and the known attributes of its disks."""
 
     final: Final
 
     @cached_property
     def volumes(self) -> tuple[_Volume, ...]:
-        """Those that say which disk."""
+        """The volumes that have a disk selector."""
         whole = {title for title, _, kind in self.final.all_at("volumeType", kinds=_KINDS) if kind == "disk"}
-        found = self.final.all_at(*_MATCH, kinds=_KINDS)
-        return tuple(_Volume(title, match, title in whole) for title, _, match in found if match)
+        selectors = self.final.all_at(*_MATCH, kinds=_KINDS)
+        return tuple(_Volume(title, match, title in whole) for title, _, match in selectors if match)
 
     @cached_property
     def system(self) -> Disk:
         node = self.final.node
-        known = _attributes(node.selected_disk) if node.selected_disk else {}
+        attributes = _attributes(node.selected_disk) if node.selected_disk else {}
         size = {"size": node.system_disk_size * _GIB} if node.system_disk_size else {}
         path = self.final.find("machine", "install", "disk") or ""
-        name = {} if known or not path.startswith("/dev/") else {"dev_path": path}
-        return {**_WRITABLE, **known, **name, **size, SYSTEM_DISK: True}
+        name = {} if attributes or not path.startswith("/dev/") else {"dev_path": path}
+        return {**_WRITABLE, **attributes, **name, **size, SYSTEM_DISK: True}
 
     @cached_property
     def others(self) -> tuple[Disk, ...]:
         return tuple({**_WRITABLE, **_attributes(disk), SYSTEM_DISK: False} for disk in self.final.node.other_disks)
 
-    def rivals(self, volume: _Volume) -> Iterator[_Volume]:
-        """The other volumes that surely take the same disk; of two that take it whole, the later one has a rival."""
+    def conflicts(self, volume: _Volume) -> Iterator[_Volume]:
+        """Yield other volumes that are certain to use the same disk.
+
+        A conflict between two whole-disk volumes is reported only for the later one.
+        """
         before = self.volumes[: self.volumes.index(volume)]
         disks = (*self.others, {**_WRITABLE, **meant(volume.match), SYSTEM_DISK: False})
         for other in self.volumes:
@@ -74,83 +85,80 @@ class _Node:
                 yield other
 
 
-def takes_disks_that_are_free(final: Final) -> Iterator[Finding]:
-    """A whole-disk volume selects a disk that neither Talos nor another volume uses; every selector can match."""
-    node = _Node(final)
+def check_disk_selectors(final: Final) -> Iterator[Finding]:
+    """Reject a disk selector that cannot match, or that gives a whole-disk volume a disk that is already in use."""
+    node = _NodeDisks(final)
     for volume in node.volumes:
-        for message, cure in _wrong(node, volume):
+        for message, cure in _selector_errors(node, volume):
             yield final.finding(message, cure, title=volume.title, path=_MATCH)
     for title, path, disk in final.all_at("machine", "disks", "*"):
         device = disk.get("device")
         if disk.get("partitions") and device in (node.system.get("dev_path"), *node.system.get("symlinks", ())):
-            message = f"machine.disks has {device}, the disk that Talos is on, and would mount Talos's own partitions"
-            cure = "name another disk, or write a UserVolumeConfig, which takes what is free there"
+            message = f"machine.disks lists the system disk {device}, and would mount Talos's own partitions"
+            cure = "use another disk, or a UserVolumeConfig, which allocates free space on the system disk"
             yield final.finding(message, cure, title=title, path=(*path, "device"), value=device)
 
 
-def names_the_disk_it_takes(final: Final) -> Iterator[Finding]:
-    """A whole-disk volume selects its disk by something unique: otherwise it may be Talos's own, or one of several."""
-    node = _Node(final)
-    refused = {problem.document for problem in final.validated[0]}
+def check_ambiguous_selectors(final: Final) -> Iterator[Finding]:
+    """Warn when a whole-disk volume's selector is not unique, because it may match the system disk or several disks."""
+    node = _NodeDisks(final)
+    rejected = {problem.document for problem in final.validated[0]}
     for volume in node.volumes:
-        if volume.title in refused:
+        if volume.title in rejected:
             continue
-        if volume.whole and not names_one(volume.match) and not any(_wrong(node, volume)):
-            others = (
-                "which Talos refuses" if holds(volume.match, node.system) is False else "or the one that Talos is on"
-            )
-            message = f"the volume {volume.name} takes a whole disk, and its match may fit more than one, {others}"
-            yield final.finding(message, _CURE, title=volume.title, path=_MATCH)
+        if volume.whole and not is_unique_selector(volume.match) and not any(_selector_errors(node, volume)):
+            excludes_system = holds(volume.match, node.system) is False
+            risk = "which Talos rejects" if excludes_system else "or the system disk"
+            message = f"the selector of whole-disk volume {volume.name} may match several disks, {risk}"
+            yield final.finding(message, _HINT, title=volume.title, path=_MATCH)
 
 
-def leaves_room_on_the_system_disk(final: Final) -> Iterator[Finding]:
-    """A volume on the disk that Talos is on needs a limit for EPHEMERAL, which comes first and takes all of it."""
-    for title, _, given in final.all_at("provisioning", kinds=("VolumeConfig",)):
-        if title == "VolumeConfig/EPHEMERAL" and given.keys() & {"maxSize", "diskSelector"}:
+def check_ephemeral_limit(final: Final) -> Iterator[Finding]:
+    """Warn when a volume is on the system disk and EPHEMERAL has no size limit, because EPHEMERAL fills the disk."""
+    for title, _, provisioning in final.all_at("provisioning", kinds=("VolumeConfig",)):
+        if title == "VolumeConfig/EPHEMERAL" and provisioning.keys() & {"maxSize", "diskSelector"}:
             return
-    for volume in _Node(final).volumes:
+    for volume in _NodeDisks(final).volumes:
         elsewhere = holds(volume.match, {**_WRITABLE, SYSTEM_DISK: False})
         if not volume.title.startswith("VolumeConfig/") and not volume.whole and elsewhere is False:
-            message = f"the volume {volume.name} is on the disk that Talos is on, and EPHEMERAL takes all of it"
-            cure = "give EPHEMERAL a provisioning.maxSize in a VolumeConfig"
+            message = f"volume {volume.name} is on the system disk, where EPHEMERAL takes all free space"
+            cure = "set provisioning.maxSize in a VolumeConfig for EPHEMERAL"
             yield final.finding(message, cure, title=volume.title, path=_MATCH)
 
 
-def asks_for_no_more_than_the_system_disk_has(final: Final) -> Iterator[Finding]:
-    """The volumes on the disk that Talos is on fit on it, where its size is known: else a machine does not boot."""
-    size, asked = (final.node.system_disk_size or 0) * _GIB, 0
-    for title, _, given in final.all_at("provisioning", kinds=_KINDS) if size else ():
-        match, least = (given.get("diskSelector") or {}).get("match"), str(given.get("minSize") or "")
-        is_there = holds(match, {**_WRITABLE, SYSTEM_DISK: False}) is False if match else True
-        if is_there and "%" not in least:
-            asked += size_of(least)
-            if asked > size:
-                message = (
-                    f"the volumes on the disk that Talos is on need {asked // _GIB} GiB, and it has {size // _GIB}"
-                )
+def check_system_disk_capacity(final: Final) -> Iterator[Finding]:
+    """Reject volumes that do not fit on a system disk of known size, because the node does not boot."""
+    size, required = (final.node.system_disk_size or 0) * _GIB, 0
+    for title, _, provisioning in final.all_at("provisioning", kinds=_KINDS) if size else ():
+        match, min_size = (provisioning.get("diskSelector") or {}).get("match"), str(provisioning.get("minSize") or "")
+        is_on_system_disk = holds(match, {**_WRITABLE, SYSTEM_DISK: False}) is False if match else True
+        if is_on_system_disk and "%" not in min_size:
+            required += size_of(min_size)
+            if required > size:
+                message = f"the volumes need {required // _GIB} GiB, but the system disk has {size // _GIB} GiB"
                 path = ("provisioning", "minSize")
-                yield final.finding(message, "make them smaller, or the disk larger", title=title, path=path)
+                yield final.finding(message, "shrink the volumes or enlarge the disk", title=title, path=path)
                 return
 
 
-def _wrong(node: _Node, volume: _Volume) -> Iterator[tuple[str, str]]:
-    """What is surely wrong with a selector, and the cure."""
+def _selector_errors(node: _NodeDisks, volume: _Volume) -> Iterator[tuple[str, str]]:
+    """Yield a message and a hint for each definite error in a volume's disk selector."""
     if volume.whole and mentions(volume.match, SYSTEM_DISK):
-        yield f"the match of {volume.name} has {SYSTEM_DISK}, which is not known where a whole disk is matched", _CURE
+        yield f"the selector of {volume.name} uses {SYSTEM_DISK}, which is unavailable for whole-disk volumes", _HINT
     elif all(holds(volume.match, {**_WRITABLE, SYSTEM_DISK: system}) is False for system in (True, False)):
-        yield f"the match of {volume.name} fits no disk that can be written", _CURE
+        yield f"the selector of {volume.name} matches no writable disk", _HINT
     elif volume.whole and fits(volume.match, node.system):
-        yield f"the match of {volume.name}, which takes a whole disk, fits the disk that Talos is on", _CURE
+        yield f"the selector of whole-disk volume {volume.name} matches the system disk", _HINT
     elif volume.whole:
-        for rival in node.rivals(volume):
-            place = node.final.place_of(_MATCH, rival.title)
-            message = f"the match of {volume.name}, which takes a whole disk, fits the disk of {rival.name} ({place})"
-            yield message, _CURE
+        for other in node.conflicts(volume):
+            place = node.final.place_of(_MATCH, other.title)
+            message = f"the selector of whole-disk volume {volume.name} matches the disk of {other.name} ({place})"
+            yield message, _HINT
 
 
-def _attributes(disk: Declared) -> Disk:
-    """What is known of a disk by the names of selectors; a pattern is not what the disk has."""
+def _attributes(disk: DeclaredDisk) -> Disk:
+    """Convert a declared disk to selector attributes. Glob patterns are skipped, as they are not real values."""
     keys = ("serial", "wwid", "uuid", "bus_path", "model")
-    given = {key: value for key in keys if (value := getattr(disk, key)) and not set(value) & set("*?[")}
+    exact = {key: value for key in keys if (value := getattr(disk, key)) and not set(value) & set("*?[")}
     links = {"symlinks": (disk.path,)} if disk.path else {}
-    return {**given, **links, **_OF_TYPE.get(disk.type, {})}
+    return {**exact, **links, **_TYPE_ATTRIBUTES.get(disk.type, {})}

@@ -1,4 +1,4 @@
-"""Keys of encrypted volumes and of Secrets in etcd: who must have what they need."""
+"""Check the encryption keys for volumes and for Secrets in etcd."""
 
 from collections.abc import Iterator
 
@@ -8,23 +8,26 @@ from talos_stacks.machinery.encryption import IDENTITY, providers
 from talos_stacks.topology import unsealed
 
 _KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
-_OLD = ("machine", "systemDiskEncryption", "*")
-_SEALED = ("keys", "*", "tpm")
-_KEY = ("cluster", "secretboxEncryptionSecret")
+_V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
+_TPM_KEYS = ("keys", "*", "tpm")
+_SECRETBOX_KEY = ("cluster", "secretboxEncryptionSecret")
 
 
-def seals_keys_with_a_tpm_that_is_there(final: Final) -> Iterator[Finding]:
-    """A key is sealed with a TPM only where the machine has one and boots an image for secure boot."""
-    if why := unsealed(final.topology, final.node):
-        for title, path, _ in (*final.all_at(*_OLD, *_SEALED), *final.all_at("encryption", *_SEALED, kinds=_KINDS)):
-            yield final.finding(*why, title=title, path=path)
+def check_tpm_keys(final: Final) -> Iterator[Finding]:
+    """Reject a TPM-sealed encryption key on a node that has no TPM or does not boot a Secure Boot image."""
+    if problem := unsealed(final.topology, final.node):
+        for title, path, _ in (
+            *final.all_at(*_V1ALPHA1_VOLUMES, *_TPM_KEYS),
+            *final.all_at("encryption", *_TPM_KEYS, kinds=_KINDS),
+        ):
+            yield final.finding(*problem, title=title, path=path)
 
 
-def writes_what_kubeadm_reads(final: Final) -> Iterator[Finding]:
-    """While kubeadm's API servers live, Secrets are not encrypted with a key that the stack alone has."""
-    is_own = final.find(*_KEY) == bundle().secretbox_encryption_secret
-    if final.topology.kubeadm and is_own and providers(final.configuration)[0] != IDENTITY:
-        message = "encrypts Secrets in etcd, which kubeadm's API servers read only if this key was theirs"
-        word = final.topology.versions.plain
-        cure = f"write `apiServer: {{ encryption: {word} }}` in the stack file until `kubeadm` is gone"
-        yield final.finding(message, cure, path=_KEY)
+def check_kubeadm_encryption(final: Final) -> Iterator[Finding]:
+    """Warn when Secrets are encrypted with a key that the remaining kubeadm API servers may not have."""
+    is_stack_key = final.find(*_SECRETBOX_KEY) == bundle().secretbox_encryption_secret
+    if final.topology.kubeadm and is_stack_key and providers(final.configuration)[0] != IDENTITY:
+        message = "encrypts Secrets in etcd, and the kubeadm API servers can read them only if they have the same key"
+        mode = final.topology.versions.plain
+        cure = f"set `apiServer: {{ encryption: {mode} }}` in the stack file until you remove the `kubeadm` section"
+        yield final.finding(message, cure, path=_SECRETBOX_KEY)

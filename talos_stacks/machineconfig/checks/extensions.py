@@ -1,4 +1,4 @@
-"""System extensions: what a patch needs of them, and the image has."""
+"""Check that the node's image has the system extensions that its patches need."""
 
 from collections.abc import Iterator
 
@@ -17,39 +17,49 @@ _MODULES = {
     ),
     "zfs": ("zfs",),
 }
-"""Kernel modules that Talos itself does not have, and the extensions of which any one brings them."""
-_FROM = {module: extensions for modules, extensions in _MODULES.items() for module in modules.split()}
-_WAITING = ("bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier")
-"""Extensions whose service of the same name depends on a configuration: as in siderolabs/extensions 1.10 to 1.14."""
+"""Kernel modules that Talos does not ship, and the extensions that provide them. Any one of those is enough."""
+_MODULE_PROVIDERS = {module: extensions for modules, extensions in _MODULES.items() for module in modules.split()}
+_NEEDS_SERVICE_CONFIG = (
+    "bird2",
+    "cloudflared",
+    "lldpd",
+    "nebula",
+    "netbird",
+    "newt",
+    "nut-client",
+    "tailscale",
+    "zerotier",
+)
+"""Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.14."""
 
 
-def has_the_extensions_that_it_needs(final: Final) -> Iterator[Finding]:
-    """A kernel module or service of a system extension has that extension in the machine's image."""
+def check_required_extensions(final: Final) -> Iterator[Finding]:
+    """Reject a kernel module or extension service whose system extension is missing from the node's image."""
     image = final.topology.image_of(final.node)
-    for what, name, title, path, extensions in _needed(final):
+    for kind, name, title, path, extensions in _requirements(final):
         if extensions and not any(map(image.has, extensions)):
-            message = f"{what} {name} comes with siderolabs/{extensions[0]}, which the image {final.node.image} lacks"
+            message = f"{kind} {name} requires siderolabs/{extensions[0]}, which is not in image {final.node.image}"
             cure = f"add it to images.{final.node.image}.extensions in the stack file"
             yield final.finding(message, cure, title=title, path=path, value=name)
 
 
-def configures_the_services_that_wait(final: Final) -> Iterator[Finding]:
-    """An extension whose service waits for an ExtensionServiceConfig has one: Talos does not end its boot without."""
+def check_extension_configs(final: Final) -> Iterator[Finding]:
+    """Warn when an extension service has no ExtensionServiceConfig, because the node never finishes booting."""
     image = final.topology.image_of(final.node)
     configured = {document.name for document in final.configuration.of_kind("ExtensionServiceConfig")}
-    for extension in _WAITING:
+    for extension in _NEEDS_SERVICE_CONFIG:
         if image.has(extension) and extension not in configured:
-            message = f"siderolabs/{extension} of the image {final.node.image} waits for a configuration"
-            cure = f"add a patch with an ExtensionServiceConfig named {extension}, or take the extension out"
-            yield final.finding(f"{message}, and the boot does not end without", cure)
+            message = f"siderolabs/{extension} in image {final.node.image} has no configuration"
+            cure = f"add a patch with an ExtensionServiceConfig named {extension}, or remove the extension"
+            yield final.finding(f"{message}, so the node will not finish booting", cure)
 
 
-def _needed(final: Final) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:
-    """What a patch asks for, with its name, its document and path, and the extensions of which one brings it."""
+def _requirements(final: Final) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:
+    """Yield the kind, name, document title, path and providing extensions of each module or service in use."""
     for title, path, name in (
         *final.all_at("machine", "kernel", "modules", "*", "name"),
         *final.all_at("name", kinds=("KernelModuleConfig",)),
     ):
-        yield "the kernel module", name, title, path, _FROM.get(name, ())
+        yield "kernel module", name, title, path, _MODULE_PROVIDERS.get(name, ())
     for title, path, name in final.all_at("name", kinds=("ExtensionServiceConfig",)):
-        yield "the service", name, title, path, (name,) if f"siderolabs/{name}" in EXTENSIONS else ()
+        yield "service", name, title, path, (name,) if f"siderolabs/{name}" in EXTENSIONS else ()

@@ -1,4 +1,4 @@
-"""What is refused of a final configuration: all that Talos refuses, and what only clients or platforms notice."""
+"""Check a final config against Talos's validation, and for problems that only clients or platforms would notice."""
 
 import base64
 from collections.abc import Iterable, Iterator, Mapping
@@ -15,6 +15,7 @@ from talos_stacks.topology.types import is_domain
 
 _SANS = ("cluster", "apiServer", "certSANs")
 _MACHINE_SANS = ("machine", "certSANs")
+_KEEP_BUILT_IN = "or keep the list that the built-in patch 60-certificates sets"
 _KUBELET = ("machine", "kubelet", "nodeIP", "validSubnets")
 _ADVERTISED = ("cluster", "etcd", "advertisedSubnets")
 _LISTEN = ("cluster", "etcd", "listenSubnets")
@@ -23,180 +24,191 @@ _ADDRESSES = (
     *((*part, *key) for part in (_DEVICES, (*_DEVICES, "vlans", "*")) for key in (("addresses", "*"), ("cidr",))),
     ("addresses", "*", "address"),
 )
-"""Where a main document and the others give the machine addresses."""
+"""The paths of node addresses, in v1alpha1 and in other documents."""
 _Address = IPv4Address | IPv6Address
-_MESSAGE = 4 * 2**20
-"""Bytes, the default of gRPC, which the API of maintenance mode keeps; later Talos takes 32 MiB."""
-_ENDPOINT_IS_ADDED = (1, 12, 0)
-"""From this release on Talos itself puts the endpoint's host into the API server's certificate."""
+_MAX_MESSAGE_SIZE = 4 * 2**20
+"""The gRPC default in bytes, which the maintenance mode API keeps. A configured node accepts 32 MiB."""
+_ENDPOINT_SAN_SINCE = (1, 12, 0)
+"""The first release in which Talos adds the endpoint's host to the API server certificate."""
 
 
-def is_what_talos_takes(final: Final) -> Iterator[Finding]:
-    """The node would take the configuration: Talos's own validation finds no error."""
+def check_talos_errors(final: Final) -> Iterator[Finding]:
+    """Reject a config that fails Talos's own validation."""
     yield from map(final.refused, final.validated[0])
 
 
-def is_what_talos_takes_without_a_warning(final: Final) -> Iterator[Finding]:
-    """The node would take the configuration without a warning, such as one of a deprecated field."""
+def check_talos_warnings(final: Final) -> Iterator[Finding]:
+    """Report the warnings of Talos's own validation, such as deprecated fields."""
     yield from map(final.refused, final.validated[1])
 
 
-def names_every_address_of_the_api(final: Final) -> Iterator[Finding]:
-    """The API server's certificate names everything that kubectl may connect to: endpoint, VIP, load balancers."""
+def check_api_server_sans(final: Final) -> Iterator[Finding]:
+    """Reject an API server certificate that lacks a name that clients use: endpoint, VIP or load balancer."""
     if not final.node.is_controlplane:
         return
-    topology, given = final.topology, _names(final.find(*_SANS))
-    if final.configuration.release >= _ENDPOINT_IS_ADDED:
-        given.add(_name(topology.endpoint.host))
+    topology, sans = final.topology, _normalize_sans(final.find(*_SANS))
+    if final.configuration.release >= _ENDPOINT_SAN_SINCE:
+        sans.add(_normalize_san(topology.endpoint.host))
     balancers, entrances = topology.api_server.load_balancers, topology.platform.entrances
     clients = [topology.endpoint.host, *topology.network.vips, *balancers, *entrances]
-    for client in dict.fromkeys(_name(each) for each in (*clients, *topology.api_server.cert_sans) if each):
-        if client not in given:
-            message = f"{written(*final.place(_SANS))} does not name {client}, where clients find the API"
-            yield final.finding(message, f"add {client} to it, or leave it to 60-certificates", path=_SANS)
+    for client in dict.fromkeys(_normalize_san(name) for name in (*clients, *topology.api_server.cert_sans) if name):
+        if client not in sans:
+            message = f"{written(*final.place(_SANS))} is missing {client}, which clients use to reach the API"
+            yield final.finding(message, f"add {client}, {_KEEP_BUILT_IN}", path=_SANS)
 
 
-def listens_where_clients_look(final: Final) -> Iterator[Finding]:
-    """Without a load balancer in front, the API server listens at the port of the endpoint."""
+def check_api_server_port(final: Final) -> Iterator[Finding]:
+    """Reject an endpoint port that differs from the API server's port when no load balancer is in front."""
     endpoint, path = final.topology.endpoint, ("cluster", "controlPlane", "localAPIServerPort")
-    given = final.find(*path)
-    port = given or API_PORT
-    own = (*final.topology.network.vips, *final.node.addresses)
-    if final.node.is_controlplane and endpoint.address in own and endpoint.port != port:
-        message = f"the API server listens at port {port}, and clients look for it at {endpoint}"
-        cure = f"give endpoint the port {port}, or set {'.'.join(path)} to {endpoint.port}"
-        yield final.finding(message, cure, path=path) if given else Finding.at(("endpoint",), NOTHING, message, cure)
+    configured = final.find(*path)
+    port = configured or API_PORT
+    direct_addresses = (*final.topology.network.vips, *final.node.addresses)
+    if final.node.is_controlplane and endpoint.address in direct_addresses and endpoint.port != port:
+        message = f"the API server listens on port {port}, but clients connect to {endpoint}"
+        cure = f"use port {port} in the endpoint, or set {'.'.join(path)} to {endpoint.port}"
+        yield (
+            final.finding(message, cure, path=path) if configured else Finding.at(("endpoint",), NOTHING, message, cure)
+        )
 
 
-def names_every_address_of_the_node(final: Final) -> Iterator[Finding]:
-    """The machine's certificate names the addresses at which talosctl and this program find it."""
-    given = _names(final.find(*_MACHINE_SANS)) | set(_static_addresses(final))
+def check_machine_sans(final: Final) -> Iterator[Finding]:
+    """Reject a Talos API certificate that lacks an address used to reach the node."""
+    sans = _normalize_sans(final.find(*_MACHINE_SANS)) | set(_static_addresses(final))
     for address in map(str, (*final.node.addresses, *final.topology.platform.entrances)):
-        if address not in given:
-            message = f"machine.certSANs does not name {address}, where talosctl finds the node"
-            yield final.finding(message, f"add {address} to it, or leave it to 60-certificates", path=_MACHINE_SANS)
+        if address not in sans:
+            message = f"machine.certSANs is missing {address}, which talosctl uses to reach the node"
+            yield final.finding(message, f"add {address}, {_KEEP_BUILT_IN}", path=_MACHINE_SANS)
 
 
-def names_what_can_be_in_a_certificate(final: Final) -> Iterator[Finding]:
-    """A name for a certificate is a DNS name, perhaps with a leading *, or the address of a machine."""
+def check_san_format(final: Final) -> Iterator[Finding]:
+    """Warn when a certSANs entry is neither a DNS name (wildcards are allowed) nor a host address."""
     for path in (_SANS, _MACHINE_SANS):
-        for title, at, name in final.all_at(*path, "*"):
-            if not _is_connected_to(str(name)):
-                message = f"{name} in {written(title, at[:-1])} is neither a DNS name nor the address of a machine"
-                cure = "write each name and address alone, without scheme, port and prefix length, or leave it out"
-                yield final.finding(message, cure, title=title, path=at, value=str(name))
+        for title, san_path, name in final.all_at(*path, "*"):
+            if not _is_valid_san(str(name)):
+                message = f"{name} in {written(title, san_path[:-1])} is neither a DNS name nor a host address"
+                cure = "list each name or address separately, without a scheme, port or prefix length, or remove it"
+                yield final.finding(message, cure, title=title, path=san_path, value=str(name))
 
 
-def _is_connected_to(name: str) -> bool:
+def _is_valid_san(name: str) -> bool:
     try:
         return not is_nobodys(ip_address(name))
     except ValueError:
         return is_domain(name.removeprefix("*."))
 
 
-def lets_kubelet_choose_the_nodes_address(final: Final) -> Iterator[Finding]:
-    """kubelet's subnets contain the node's address, one for each family of pods, and on a control plane no VIP."""
+def check_kubelet_subnets(final: Final) -> Iterator[Finding]:
+    """Reject kubelet validSubnets that exclude a node address or include the VIP.
+
+    The kubelet needs one node address for each IP family of the pod subnets.
+    """
     families = {subnet.version for subnet in final.topology.network.pod_subnets}
     for address in final.node.addresses:
         if address.version in families:
-            yield from _chosen(final, _KUBELET, "kubelet", address)
+            yield from _subnet_findings(final, _KUBELET, "the kubelet", address)
 
 
-def lets_etcd_choose_the_nodes_address(final: Final) -> Iterator[Finding]:
-    """etcd's subnets contain the node's address and not the VIP, which moves."""
+def check_etcd_subnets(final: Final) -> Iterator[Finding]:
+    """Reject etcd subnets that exclude the node's address or include the VIP, which moves between nodes."""
     if final.node.is_controlplane:
-        yield from _chosen(final, _ADVERTISED, "etcd", final.node.address)
-        if final.find(*_LISTEN):  # else etcd listens where it advertises
-            yield from _chosen(final, _LISTEN, "etcd", final.node.address)
+        yield from _subnet_findings(final, _ADVERTISED, "etcd", final.node.address)
+        if final.find(*_LISTEN):  # by default, etcd listens on the advertised subnets
+            yield from _subnet_findings(final, _LISTEN, "etcd", final.node.address)
 
 
-def is_as_small_as_the_platform_wants(final: Final) -> Iterator[Finding]:
-    """The configuration fits into the platform's user data, on platforms that use it."""
+def check_user_data_size(final: Final) -> Iterator[Finding]:
+    """Reject a config that exceeds the platform's user data limit."""
     limit = PLATFORMS[final.topology.platform.kind].user_data
     if limit is None:
         return
     size = len(base64.b64encode(final.text.encode()))
     if size > limit:
-        yield _too_large(final, f"has {size} bytes as base64, and {final.topology.platform.kind} takes {limit}")
+        yield _too_large(final, f"is {size} bytes in base64, over the {final.topology.platform.kind} limit of {limit}")
 
 
-def fits_into_a_message(final: Final) -> Iterator[Finding]:
-    """A new machine can be given the configuration: until it has one, Talos takes messages of at most 4 MiB."""
+def check_message_size(final: Final) -> Iterator[Finding]:
+    """Reject a config larger than 4 MiB, the most that a node accepts in maintenance mode."""
     size = len(final.text.encode())
-    if size > _MESSAGE:
-        yield _too_large(final, f"has {size} bytes, and a machine without a configuration takes {_MESSAGE}")
+    if size > _MAX_MESSAGE_SIZE:
+        yield _too_large(final, f"is {size} bytes, over the maintenance mode limit of {_MAX_MESSAGE_SIZE}")
 
 
 def _too_large(final: Final, message: str) -> Finding:
     largest = sorted(_sizes(final.configuration.v1alpha1), key=lambda pair: -pair[1])
     keys = ", ".join(f"{key} ({count} bytes)" for key, count in largest[:3])
     path = tuple(largest[0][0].split(".")) if largest else ()
-    return final.finding(f"{message}; the largest: {keys}", "install what is large after the cluster is up", path=path)
+    cure = "install large manifests after the cluster is up"
+    return final.finding(f"the config {message}; largest keys: {keys}", cure, path=path)
 
 
 def _sizes(values: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
-    """About how many bytes each key of machine and cluster takes."""
+    """Yield the approximate size in bytes of each key under machine and cluster."""
     for part in ("machine", "cluster"):
         for key, value in (values.get(part) or {}).items():
             yield f"{part}.{key}", sum(len(str(leaf)) + 1 for _, leaf in leaves(value))
 
 
-def _chosen(final: Final, path: tuple[str, ...], who: str, address: _Address) -> Iterator[Finding]:
-    """What is wrong with the subnets from which a program takes an address of the family of ``address``."""
-    subnets, where = [str(each) for each in final.find(*path) or ()], ".".join(path)
-    vip = next((each for each in final.topology.network.vips if each.version == address.version), None)
+def _subnet_findings(final: Final, path: tuple[str, ...], component: str, address: _Address) -> Iterator[Finding]:
+    """Check the subnets from which a component picks its address, for the IP family of ``address``."""
+    subnets, field = [str(subnet) for subnet in final.find(*path) or ()], ".".join(path)
+    vip = next((candidate for candidate in final.topology.network.vips if candidate.version == address.version), None)
     network = final.topology.network.network_of(address) or ip_network(address)
-    without = f"!{vip}/{address.max_prefixlen}"
-    if not subnets:  # then Talos chooses, by rules of its own
+    exclusion = f"!{vip}/{address.max_prefixlen}"
+    if not subnets:  # Talos then picks an address by its own rules
         if vip is not None and final.node.is_controlplane:
-            message = f"{where} is gone, so that {who} may choose the VIP {vip}, which moves"
-            yield final.finding(message, f'write ["{network}", "{without}"], or leave it as it was', path=path)
+            message = f"{field} is not set, so {component} may pick the VIP {vip}, which moves between nodes"
+            yield final.finding(message, f'set it to ["{network}", "{exclusion}"], or do not delete it', path=path)
         return
     if not _matches(address, subnets):
-        message = f"{where} leaves {who} no address: {', '.join(subnets)} is not for {address}"
-        cure = f"let it contain the node's network, {network}, and not exclude {address}"
-        yield final.finding(message, cure, path=path, value=_blamed(address, subnets, "!"))
+        message = f"{field} leaves {component} without an address: {', '.join(subnets)} does not match {address}"
+        cure = f"include the node's network {network}, and do not exclude {address}"
+        yield final.finding(message, cure, path=path, value=_responsible_subnet(address, subnets, "!"))
     if vip is not None and final.node.is_controlplane and _matches(vip, subnets):
-        message = f"{where} lets {who} choose the VIP {vip}, which moves"
-        yield final.finding(message, f'add "{without}"', path=path, value=_blamed(vip, subnets, ""))
+        message = f"{field} lets {component} pick the VIP {vip}, which moves between nodes"
+        yield final.finding(message, f'add "{exclusion}"', path=path, value=_responsible_subnet(vip, subnets, ""))
 
 
-def _blamed(address: _Address, subnets: Iterable[str], mark: str) -> str:
-    """The subnet, of those that exclude or those that do not, that an address is in; the first one without any."""
-    alike = [each for each in subnets if each.startswith("!") is bool(mark)]
-    return next((each for each in alike if _matches(address, [each.removeprefix("!")])), alike[0] if alike else "")
+def _responsible_subnet(address: _Address, subnets: Iterable[str], prefix: str) -> str:
+    """Return the subnet with ``prefix`` ("!" or "") that contains an address, or else the first with that prefix."""
+    candidates = [subnet for subnet in subnets if subnet.startswith("!") is bool(prefix)]
+    return next(
+        (subnet for subnet in candidates if _matches(address, [subnet.removeprefix("!")])),
+        candidates[0] if candidates else "",
+    )
 
 
 def _matches(address: _Address, subnets: Iterable[str]) -> bool:
-    """As Talos filters: inside one of the subnets if there are any, and in none of those with a `!`."""
-    known = [(each.startswith("!"), network) for each in subnets if (network := _network_of(each)) is not None]
-    wanted = [network for excluded, network in known if not excluded]
-    excludes = [network for excluded, network in known if excluded]
-    return (not wanted or any(address in each for each in wanted)) and not any(address in each for each in excludes)
+    """Filter as Talos does: the address must be in an included subnet, if there are any, and in no "!" subnet."""
+    parsed = [(subnet.startswith("!"), network) for subnet in subnets if (network := _network_of(subnet)) is not None]
+    includes = [network for excluded, network in parsed if not excluded]
+    excludes = [network for excluded, network in parsed if excluded]
+    return (not includes or any(address in subnet for subnet in includes)) and not any(
+        address in subnet for subnet in excludes
+    )
 
 
 def _network_of(subnet: str) -> IPv4Network | IPv6Network | None:
     try:
         return ip_network(subnet.removeprefix("!"), strict=False)
-    except ValueError:  # the validation says it
+    except ValueError:  # Talos's validation reports this
         return None
 
 
 def _static_addresses(final: Final) -> Iterator[str]:
-    """The addresses that the configuration itself gives the machine: Talos puts them into its certificate."""
+    """Yield the node's static addresses, which Talos adds to its certificate automatically."""
     documents = [document.values for document in final.configuration.documents]
-    for _, text in (found for values in documents for place in _ADDRESSES for found in all_at(values, *place)):
+    for _, text in (match for values in documents for path in _ADDRESSES for match in all_at(values, *path)):
         try:
             yield str(ip_interface(str(text)).ip)
         except ValueError:
             continue
 
 
-def _names(values: Iterable[object] | None) -> set[str]:
-    return {_name(value) for value in values or ()}
+def _normalize_sans(values: Iterable[object] | None) -> set[str]:
+    return {_normalize_san(value) for value in values or ()}
 
 
-def _name(value: object) -> str:
+def _normalize_san(value: object) -> str:
     text = str(value).lower()
     try:
         return str(ip_address(text))

@@ -1,4 +1,4 @@
-"""Values that Talos's merge passes over because they are empty or zero, while an earlier one stays."""
+"""Check for empty or zero values that Talos's merge ignores, leaving the earlier value in place."""
 
 import re
 from collections.abc import Iterator
@@ -21,76 +21,78 @@ from talos_stacks.machinery.yaml.load import Node, ScalarNode, is_null, value_of
 
 
 @dataclass(frozen=True)
-class _Named:
-    """An entry of a list, found by what its key says."""
+class _KeyedItem:
+    """A list entry, identified by its merge keys."""
 
     keys: tuple[str, ...]
     item: dict[str, Any]
 
 
-_Steps = tuple[str | _Named, ...]
+_Steps = tuple[str | _KeyedItem, ...]
 
 _SCALARS = [field.type for struct in STRUCTS.values() for field in struct.fields if isinstance(field.type, Scalar)]
 _ZEROS = {scalar.kind.zero for scalar in _SCALARS} - {"", None}
-_WORDS = "|".join(sorted(re.escape(zero) for zero in _ZEROS if isinstance(zero, str)))
-_MAYBE = re.compile(
-    r"""^(?P<margin> *)\S.*:[ \t]*(?:\#.*)?$(?!\n(?P=margin)[ -])|:[ \t]*[,}]|"""  # nothing behind a key
+_ZERO_WORDS = "|".join(sorted(re.escape(zero) for zero in _ZEROS if isinstance(zero, str)))
+_MAY_HAVE_EMPTY_VALUE = re.compile(
+    r"""^(?P<margin> *)\S.*:[ \t]*(?:\#.*)?$(?!\n(?P=margin)[ -])|:[ \t]*[,}]|"""  # a key without a value
     r"""\"\"|''|\[\s*\]|\{\s*\}|!!|[|>][-+0-9]*\s*$|(?<![\w./:])[-+]?0[0xXob_.]*[a-zA-Z]{0,3}(?![\w./:])|"""
-    rf"(?<![\w-])(?i:{_WORDS})(?![\w-])",
+    rf"(?<![\w-])(?i:{_ZERO_WORDS})(?![\w-])",
     re.MULTILINE,
 )
-"""What a text has if any value in it is empty or zero; most have nothing of it and need not be read for it."""
+"""Matches every text that has an empty or zero value. Most patches do not match, and are skipped without parsing."""
 
 
-def changes_what_it_overrides(final: Final) -> Iterator[Finding]:
-    """No empty or zero value is meant to unset one from an earlier patch or Talos: the merge ignores it."""
+def check_empty_values(final: Final) -> Iterator[Finding]:
+    """Reject an empty or zero value that is meant to unset an earlier value, because Talos's merge ignores it."""
     order = {patch.source: index for index, patch in enumerate(final.patches)}
     values = {document.title: document.values for document in final.configuration.documents}
     for patch in final.patches:
-        for title, entry, steps in _empty(patch.text):
-            path = _resolved(values.get(title), steps)
+        for title, entry, steps in _ignored_values(patch.text):
+            path = _resolve_path(values.get(title), steps)
             if path is not None:
-                yield from _kept(final, patch, title, entry, path, order)
+                yield from _surviving_value(final, patch, title, entry, path, order)
 
 
-def _kept(final: Final, patch: Patch, title: str, entry: Entry, path: Path, order: dict[str, int]) -> Iterator[Finding]:
-    """The finding where something at a place was there before the patch."""
+def _surviving_value(
+    final: Final, patch: Patch, title: str, entry: Entry, path: Path, order: dict[str, int]
+) -> Iterator[Finding]:
+    """Yield a finding if ``path`` holds a value that was set before the patch."""
     for below, value in leaves(value_at(final.origins.documents.get(title, {}), path)):
         origin = final.origins.origin(title, (*path, *below)) if value or value is False else None
         if origin is not None and order.get(origin.file, -1) < order[patch.source]:
-            kept = final.place_of((*path, *below), title)
-            message = f"{written(title, path)}: {_shown(entry)} does not unset anything, and {kept} stays"
-            cure = _cure(kept, path, generated=not origin.file)
+            source = final.place_of((*path, *below), title)
+            message = f"{written(title, path)}: {_describe(entry)} does not unset the value from {source}"
+            cure = _hint(source, path, generated=not origin.file)
             place = Place(patch.file, patch.line(entry.line), path, title, (final.node.name,))
             yield Finding(place, message, cure)
             return
 
 
-def _cure(kept: str, path: Path, *, generated: bool) -> str:
-    """What takes a value away: Talos deletes nothing inside an entry of a list."""
-    index = next((at for at, part in enumerate(path) if isinstance(part, int)), None)
+def _hint(source: str, path: Path, *, generated: bool) -> str:
+    """Explain how to remove a value. Talos cannot delete a key inside a list entry."""
+    index = next((position for position, part in enumerate(path) if isinstance(part, int)), None)
     if index is None:
         return "delete it with {$patch: delete}"
     if not generated:
-        return f"change it in {kept}"
-    return (
-        f"leave it out, or delete {written(MAIN, path[:index])} with {{$patch: delete}} and write it in a later patch"
-    )
+        return f"change it in {source}"
+    return f"remove it, or delete {written(MAIN, path[:index])} with {{$patch: delete}} and set it in a later patch"
 
 
-def _shown(entry: Entry) -> str:
+def _describe(entry: Entry) -> str:
     if isinstance(entry.node, ScalarNode):
-        return entry.text or ("nothing" if is_null(entry.node) else '""')
+        return entry.text or ("an empty value" if is_null(entry.node) else '""')
     return "an empty list" if entry.node.tag.endswith("seq") else "an empty map"
 
 
-def _resolved(value: Any, steps: _Steps) -> Path | None:
-    """The place in a configuration, where it has a value that is not empty."""
+def _resolve_path(value: Any, steps: _Steps) -> Path | None:
+    """Return the path that ``steps`` lead to in a config, or None if the value there is missing or empty."""
     path: Path = ()
     for step in steps:
-        if isinstance(step, _Named):
+        if isinstance(step, _KeyedItem):
             items = value if isinstance(value, list) else []
-            index = next((at for at, item in enumerate(items) if matches(list(step.keys), item, step.item)), None)
+            index = next(
+                (position for position, item in enumerate(items) if matches(list(step.keys), item, step.item)), None
+            )
             if index is None:
                 return None
             path, value = (*path, index), items[index]
@@ -100,26 +102,26 @@ def _resolved(value: Any, steps: _Steps) -> Path | None:
 
 
 @lru_cache(maxsize=8192)
-def _empty(text: str) -> tuple[tuple[str, Entry, _Steps], ...]:
-    """What a merge passes over in a text, with the title of its document, wherever there was a value before."""
+def _ignored_values(text: str) -> tuple[tuple[str, Entry, _Steps], ...]:
+    """Return the document title, entry and steps of each value that a merge would ignore."""
     try:
-        documents = parse(text) if _MAYBE.search(text) else ()
-    except ConfigError:  # another check says it
+        documents = parse(text) if _MAY_HAVE_EMPTY_VALUE.search(text) else ()
+    except ConfigError:  # the yaml check reports this
         return ()
-    found: list[tuple[str, Entry, _Steps]] = []
+    ignored: list[tuple[str, Entry, _Steps]] = []
     for document in documents:
         struct, node = struct_of(document), without_deletions(document.root.node)
         if struct is not None and node is not None:
             root = Entry((), document.root.line, node)
             title = MAIN if document.is_main else document.place
-            found += [(title, entry, steps) for entry, steps in _below(struct, root, ())]
-    return tuple(found)
+            ignored += [(title, entry, steps) for entry, steps in _walk(struct, root, ())]
+    return tuple(ignored)
 
 
-def _below(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
-    if isinstance(entry.node, ScalarNode) and is_null(entry.node):  # another check says it
+def _walk(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
+    if isinstance(entry.node, ScalarNode) and is_null(entry.node):  # null-deletes-nothing reports this
         return
-    if _is_hollow(entry.node):
+    if _is_empty_collection(entry.node):
         yield entry, steps
     elif isinstance(kind, Struct):
         yield from _in_struct(kind, entry, steps)
@@ -129,7 +131,7 @@ def _below(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _St
         for child in entry.items:
             item = decode(kind.item, child.node, (), Reading(NEWEST))
             if isinstance(item, dict):
-                yield from _below(kind.item, child, (*steps, _Named(tuple(kind.key.split("|")), item)))
+                yield from _walk(kind.item, child, (*steps, _KeyedItem(tuple(kind.key.split("|")), item)))
     elif isinstance(kind, Anything):
         yield from _in_anything(entry, steps)
 
@@ -137,25 +139,27 @@ def _below(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _St
 def _in_map(kind: MapOf, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
     for child in entry.keys:
         if not isinstance(kind.item, Scalar):
-            yield from _below(kind.item, child, (*steps, _key(child)))
+            yield from _walk(kind.item, child, (*steps, _key(child)))
         elif not kind.overrides and _is_empty(child.node):
             yield child, (*steps, _key(child))
 
 
 def _in_struct(kind: Struct, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
     reading = Reading(NEWEST)
-    read = decode(kind, entry.node, (), reading)
-    wrong = {problem.path[0] for problem in (*reading.twice, *reading.wrong, *reading.unknown) if problem.path}
+    decoded = decode(kind, entry.node, (), reading)
+    invalid = {problem.path[0] for problem in (*reading.twice, *reading.wrong, *reading.unknown) if problem.path}
     fields = kind.at(NEWEST)
     for child in entry.keys:
         field = fields.get(_key(child))
-        if field is None or field.name in wrong or field.replaces:
+        if field is None or field.name in invalid or field.replaces:
             continue
-        if isinstance(field.type, Struct) and _is_hollow(child.node):  # a frame that waits for its contents
+        if isinstance(field.type, Struct) and _is_empty_collection(
+            child.node
+        ):  # an empty section, to be filled in later
             continue
         if not isinstance(field.type, Scalar):
-            yield from _below(field.type, child, (*steps, field.name))
-        elif field.name not in read and not field.type.kind.always and not (_is_nothing(child.node) and child.text):
+            yield from _walk(field.type, child, (*steps, field.name))
+        elif field.name not in decoded and not field.type.kind.always and not (_is_null(child.node) and child.text):
             yield child, (*steps, field.name)
 
 
@@ -163,7 +167,7 @@ def _in_anything(entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
     for child in entry.keys:
         if child.keys:
             yield from _in_anything(child, (*steps, _key(child)))
-        elif not _is_nothing(child.node) and _is_empty(child.node):
+        elif not _is_null(child.node) and _is_empty(child.node):
             yield child, (*steps, _key(child))
 
 
@@ -171,18 +175,18 @@ def _key(entry: Entry) -> str:
     return str(entry.path[-1])
 
 
-def _is_nothing(node: Node) -> bool:
+def _is_null(node: Node) -> bool:
     return isinstance(node, ScalarNode) and is_null(node)
 
 
-def _is_hollow(node: Node) -> bool:
+def _is_empty_collection(node: Node) -> bool:
     return not isinstance(node, ScalarNode) and not node.value
 
 
 def _is_empty(node: Node) -> bool:
-    """Whether it is zero for Talos; a boolean never is."""
+    """Return whether Talos treats a value as zero. A boolean never counts as zero."""
     try:
         value = value_of(node)
-    except ConfigError:  # another check says it
+    except ConfigError:  # another check reports this
         return False
     return not value and not isinstance(value, bool)

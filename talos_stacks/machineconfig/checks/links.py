@@ -1,4 +1,4 @@
-"""Links that are made on others: a VLAN, and the link that carries its packets."""
+"""Check the MTUs of VLANs, the default routes of links, and link names."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -8,71 +8,74 @@ from talos_stacks.machineconfig.checks.configuration import Final
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.topology.link import ETHERNET, LONGEST_NAME
 
-_NAMED = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
-"""Documents that make a link of their name."""
+_LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
+"""Documents that create a link with the document's name."""
 _DEVICES = ("machine", "network", "interfaces", "*")
-_METRIC = 1024
-"""Of a route that names none."""
+_DEFAULT_METRIC = 1024
+"""The metric of a route that sets none."""
 _Mtu = tuple[int, str, Path]
-"""Bytes, with the document and path that say it."""
+"""An MTU in bytes, with the document title and path that set it."""
 
 
-def carries_its_vlans(final: Final) -> Iterator[Finding]:
-    """No VLAN has larger packets than the link it is on: the kernel refuses it, and the VLAN is missing."""
-    parents = _parents(final)
+def check_vlan_mtu(final: Final) -> Iterator[Finding]:
+    """Reject a VLAN whose MTU exceeds that of its parent link, because the kernel does not create it."""
+    parents = _link_mtus(final)
     for name, parent, (mtu, title, path) in _vlans(final):
-        below, document, place = parents.get(parent, (ETHERNET, "", ()))
-        if mtu > below:
-            said = f"in {final.place_of(place, document)}" if document else "where nothing says more"
-            message = f"VLAN {name} has an MTU of {mtu} on {parent}, which has {below} {said}"
-            cure = f"give it {below} or less, or {parent} {mtu}"
+        parent_mtu, document, parent_path = parents.get(parent, (ETHERNET, "", ()))
+        if mtu > parent_mtu:
+            source = f"in {final.place_of(parent_path, document)}" if document else "by default"
+            message = f"VLAN {name} has MTU {mtu}, but its parent {parent} has {parent_mtu} {source}"
+            cure = f"lower the VLAN's MTU to {parent_mtu} or less, or raise the MTU of {parent} to {mtu}"
             yield final.finding(message, cure, title=title, path=path, value=str(mtu))
 
 
-def has_default_routes_apart(final: Final) -> Iterator[Finding]:
-    """Of default routes of one family and metric the kernel takes the first alone: the other link has none."""
-    known: dict[tuple[bool, int], tuple[str, str, Path]] = {}
+def check_default_routes(final: Final) -> Iterator[Finding]:
+    """Reject two default routes with the same IP family and metric, because the kernel installs only the first."""
+    defaults: dict[tuple[bool, int], tuple[str, str, Path]] = {}
     for title, path, route in _routes(final):
-        gateway, to = str(route.get("gateway") or ""), str(route.get("network") or route.get("destination") or "")
-        if not gateway or to not in ("", "0.0.0.0/0", "::/0") or route.get("table") not in (None, "", "main"):
+        gateway, destination = (
+            str(route.get("gateway") or ""),
+            str(route.get("network") or route.get("destination") or ""),
+        )
+        if not gateway or destination not in ("", "0.0.0.0/0", "::/0") or route.get("table") not in (None, "", "main"):
             continue
-        metric = route.get("metric") or _METRIC
-        first = known.setdefault((":" in gateway, metric), (gateway, title, path))
-        if first[0] != gateway and (first[1], first[2][:-1]) != (title, path[:-1]):  # on one link another check says it
+        metric = route.get("metric") or _DEFAULT_METRIC
+        first = defaults.setdefault((":" in gateway, metric), (gateway, title, path))
+        if first[0] != gateway and (first[1], first[2][:-1]) != (title, path[:-1]):  # own-link covers a single link
             place = final.place_of(first[2], first[1])
-            message = f"is a second default route, by {gateway}, with the metric of the one by {first[0]} ({place})"
-            yield final.finding(message, f"leave it out, or give it a metric above {metric}", title=title, path=path)
+            message = f"a second default route via {gateway} has the same metric as the one via {first[0]} ({place})"
+            yield final.finding(message, f"remove it, or set a metric above {metric}", title=title, path=path)
 
 
-def has_names_that_the_kernel_takes(final: Final) -> Iterator[Finding]:
-    """A link with a longer name is never made, and its addresses are missing."""
+def check_link_names(final: Final) -> Iterator[Finding]:
+    """Reject a link name that is too long for the kernel, because the link and its addresses are never created."""
     for document in final.configuration.documents:
-        if document.kind in _NAMED and len(document.name) > LONGEST_NAME:
-            message = f"makes a link with the name {document.name}, and the kernel takes {LONGEST_NAME} characters"
-            yield final.finding(message, "give it a shorter one", title=document.title, path=("name",))
+        if document.kind in _LOGICAL_LINK_KINDS and len(document.name) > LONGEST_NAME:
+            message = f"link name {document.name} is longer than the kernel limit of {LONGEST_NAME} characters"
+            yield final.finding(message, "use a shorter name", title=document.title, path=("name",))
 
 
 def _routes(final: Final) -> Iterator[tuple[str, Path, dict[str, Any]]]:
-    """Every route, with the document and path that say it."""
+    """Yield every route with its document title and path."""
     yield from final.all_at(*_DEVICES, "routes", "*")
     yield from final.all_at(*_DEVICES, "vlans", "*", "routes", "*")
-    yield from final.all_at("routes", "*", kinds=("LinkConfig", *_NAMED))
+    yield from final.all_at("routes", "*", kinds=("LinkConfig", *_LOGICAL_LINK_KINDS))
 
 
-def _parents(final: Final) -> dict[str, _Mtu]:
-    """The MTU of every link that names one."""
-    found: dict[str, _Mtu] = {}
+def _link_mtus(final: Final) -> dict[str, _Mtu]:
+    """Return the MTU of every link that sets one."""
+    mtus: dict[str, _Mtu] = {}
     for title, path, device in final.all_at(*_DEVICES):
         if device.get("mtu"):
-            found[_name(device)] = device["mtu"], title, (*path, "mtu")
+            mtus[_name(device)] = device["mtu"], title, (*path, "mtu")
     for document in final.configuration.documents:
         if document.values.get("mtu") and document.name:
-            found[document.name] = document.values["mtu"], document.title, ("mtu",)
-    return found
+            mtus[document.name] = document.values["mtu"], document.title, ("mtu",)
+    return mtus
 
 
 def _vlans(final: Final) -> Iterator[tuple[str, str, _Mtu]]:
-    """Every VLAN that names its MTU, with the name of the link it is on."""
+    """Yield every VLAN that sets an MTU, with the name of its parent link."""
     for title, path, device in final.all_at(*_DEVICES):
         for below, vlan in all_at(device, "vlans", "*"):
             if vlan.get("mtu"):

@@ -1,9 +1,9 @@
-"""Host name, kernel arguments, labels and taints: settings that Talos or Kubernetes takes in one place only."""
+"""Check the hostname, installer, kernel arguments, labels, taints and control plane settings of a node."""
 
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, written
-from talos_stacks.machineconfig.checks.node_patches import Part, Subject
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.layers import levels
@@ -13,7 +13,7 @@ from talos_stacks.topology.labels import worker_may_set
 
 _HOSTNAME = ("machine", "network", "hostname")
 _KERNEL_ARGUMENTS = ("machine", "install", "extraKernelArgs")
-_BOOT_IMAGES = ("machine", "install", "grubUseUKICmdline")
+_USE_UKI_CMDLINE = ("machine", "install", "grubUseUKICmdline")
 _KUBELET_LABELS = ("machine", "kubelet", "extraArgs", "node-labels")
 _ETCD = ("cluster", "etcd")
 
@@ -21,140 +21,152 @@ FOR_CONTROL_PLANES = (
     *(("cluster", name) for name in ("apiServer", "controllerManager", "scheduler", "proxy", "coreDNS")),
     *(("cluster", name) for name in ("inlineManifests", "extraManifests", "extraManifestHeaders")),
     *(("cluster", name) for name in ("adminKubeconfig", "allowSchedulingOnControlPlanes")),
-    ("cluster", "externalCloudProvider", "manifests"),  # whether there is one, each kubelet wants to know
+    ("cluster", "externalCloudProvider", "manifests"),  # not "enabled", which every kubelet needs
     ("cluster", "network", "cni"),
     ("machine", "controlPlane"),
     ("machine", "features", "kubernetesTalosAPIAccess"),
 )
-"""What a worker ignores."""
+"""Settings that a worker ignores."""
 
-_REGISTERS_TAINTS = 14
-"""The first minor version of Talos whose workers register with the taints of their configuration."""
-_LATER = "set it through the Kubernetes API after the node has joined, or choose another prefix"
+_WORKER_TAINTS_SINCE = 14
+"""The first Talos minor version in which workers register with the taints in their config."""
+_LABEL_HINT = "set it through the Kubernetes API after the node joins, or use another prefix"
 
 
-def has_the_host_name_in_its_place(subject: Subject) -> Iterator[Finding]:
-    """The contract decides where a host name is set, and the topology what it is."""
-    contract, name = subject.topology.versions.contract, subject.node.name
-    document = contract >= HOSTNAME_DOCUMENT
-    for part, entry in subject.fields(*_HOSTNAME):
-        if document and not entry.is_empty:
-            message = f"{written(_HOSTNAME)} is refused from contract {HOSTNAME_DOCUMENT} on (here {contract})"
-            yield subject.finding(part, entry, message, "leave it out: 10-hostname writes HostnameConfig")
+def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a hostname that differs from the node's name, or that is set in the wrong place for the contract."""
+    contract, name = node_patches.topology.versions.contract, node_patches.node.name
+    uses_document = contract >= HOSTNAME_DOCUMENT
+    for part, entry in node_patches.fields(*_HOSTNAME):
+        if uses_document and not entry.is_empty:
+            message = f"{written(_HOSTNAME)} is not allowed from contract {HOSTNAME_DOCUMENT} on (using {contract})"
+            yield node_patches.finding(
+                part, entry, message, "remove it: the built-in patch 10-hostname sets HostnameConfig"
+            )
         elif entry.text != name and not entry.is_empty:
-            yield subject.finding(part, entry, _other_name(part.shown(entry), name), "leave it out")
-    for part in subject.of_kind("HostnameConfig"):
+            yield node_patches.finding(part, entry, _hostname_mismatch(part.shown(entry), name), "remove it")
+    for part in node_patches.of_kind("HostnameConfig"):
         hostname = part.document.root.get("hostname")
-        if not document:
-            message = f"HostnameConfig is refused below contract {HOSTNAME_DOCUMENT} (here {contract})"
-            yield subject.finding(part, None, message, f"leave it out: 10-hostname writes {written(_HOSTNAME)}")
+        if not uses_document:
+            message = f"HostnameConfig requires contract {HOSTNAME_DOCUMENT} or later (using {contract})"
+            cure = f"remove it: the built-in patch 10-hostname sets {written(_HOSTNAME)}"
+            yield node_patches.finding(part, None, message, cure)
         elif hostname is not None and hostname.text != name:
-            yield subject.finding(part, hostname, _other_name(part.shown(hostname), name), "leave it out")
+            yield node_patches.finding(part, hostname, _hostname_mismatch(part.shown(hostname), name), "remove it")
 
 
-def has_a_fixed_host_name_or_an_automatic_one(subject: Subject) -> Iterator[Finding]:
-    """A host name goes with `auto: off` only; the last patch that says `auto` decides."""
-    last, named = None, False
-    for part in subject.of_kind("HostnameConfig"):
-        auto = part.document.root.get("auto")
-        named = named or part.document.root.get("hostname") is not None
-        last = (part, auto) if auto is not None else last
-    if named and last is not None and last[1].text != "off":
-        message = f"HostnameConfig has auto: {last[0].shown(last[1])} beside a host name"
-        yield subject.finding(last[0], last[1], message, 'write auto: "off"')
-    elif named and last is None:
-        part = next(subject.of_kind("HostnameConfig"))
-        yield subject.finding(part, None, "HostnameConfig has a host name without auto", 'add auto: "off"')
+def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a HostnameConfig that has a fixed hostname without auto: off.
 
-
-def installs_the_image_of_the_topology(subject: Subject) -> Iterator[Finding]:
-    """Another installer would change platform, extensions or version at the next upgrade."""
-    wanted = NodeFacts(subject.topology, subject.node).installer
-    for part, entry in subject.fields("machine", "install", "image"):
-        if entry.text not in ("", wanted):  # that nothing unsets nothing is another check's
-            message = f"installs {part.shown(entry)}; the topology says {wanted}"
-            cure = f"set versions.talos or images.{subject.node.image} in the stack file instead"
-            yield subject.finding(part, entry, message, cure)
-
-
-def leaves_kernel_arguments_to_the_schematic(subject: Subject) -> Iterator[Finding]:
-    """From contract v1.12 on the boot image's own command line counts, and Talos refuses both together.
-
-    If GRUB builds the command line instead (grubUseUKICmdline: false) arguments are allowed.
+    The last patch that sets ``auto`` wins.
     """
-    contract = subject.topology.versions.contract
-    if [entry.text for _, entry in subject.fields(*_BOOT_IMAGES)][-1:] == ["false"]:
+    last, has_hostname = None, False
+    for part in node_patches.of_kind("HostnameConfig"):
+        auto = part.document.root.get("auto")
+        has_hostname = has_hostname or part.document.root.get("hostname") is not None
+        last = (part, auto) if auto is not None else last
+    if has_hostname and last is not None and last[1].text != "off":
+        message = f"HostnameConfig sets both a hostname and auto: {last[0].shown(last[1])}"
+        yield node_patches.finding(last[0], last[1], message, 'set auto: "off"')
+    elif has_hostname and last is None:
+        part = next(node_patches.of_kind("HostnameConfig"))
+        yield node_patches.finding(part, None, "HostnameConfig sets a hostname without auto", 'add auto: "off"')
+
+
+def check_installer_image(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a different installer image, because the next upgrade would change the platform, extensions or version."""
+    installer = NodeFacts(node_patches.topology, node_patches.node).installer
+    for part, entry in node_patches.fields("machine", "install", "image"):
+        if entry.text not in ("", installer):  # empty-unsets-nothing reports an empty value
+            message = f"sets the installer image {part.shown(entry)}, but the stack file specifies {installer}"
+            cure = f"set versions.talos or images.{node_patches.node.image} in the stack file instead"
+            yield node_patches.finding(part, entry, message, cure)
+
+
+def check_kernel_arguments(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject machine.install.extraKernelArgs from contract v1.12 on, where the image supplies the kernel command line.
+
+    The arguments are allowed if GRUB builds the command line instead (grubUseUKICmdline: false).
+    """
+    contract = node_patches.topology.versions.contract
+    if [entry.text for _, entry in node_patches.fields(*_USE_UKI_CMDLINE)][-1:] == ["false"]:
         return
-    for part, entry in subject.fields(*_KERNEL_ARGUMENTS):
+    for part, entry in node_patches.fields(*_KERNEL_ARGUMENTS):
         if contract >= HOSTNAME_DOCUMENT and entry.items:
-            message = f"{written(_KERNEL_ARGUMENTS)} is refused from contract v1.12 on (here {contract})"
-            cure = f"put the arguments into images.{subject.node.image}.extraKernelArgs in the stack file"
-            yield subject.finding(part, entry, message, cure)
+            message = f"{written(_KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
+            cure = f"move the arguments to images.{node_patches.node.image}.extraKernelArgs in the stack file"
+            yield node_patches.finding(part, entry, message, cure)
 
 
-def sets_no_forbidden_label_on_a_worker(subject: Subject) -> Iterator[Finding]:
-    """One label that Kubernetes forbids a worker to set on itself makes all of them fail, silently."""
-    for part, entry in _given_to_a_worker(subject, "nodeLabels"):
+def check_worker_labels(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a node label that a worker may not set on itself, because all of its labels then fail silently."""
+    for part, entry in _worker_map_entries(node_patches, "nodeLabels"):
         if not worker_may_set(str(entry.path[-1])):
-            message = f"a worker may not give itself the label {part.key(entry)}; none of its labels would be set"
-            yield subject.finding(part, entry, message, _LATER)
+            message = f"a worker may not set the label {part.key(entry)} on itself, so none of its labels would apply"
+            yield node_patches.finding(part, entry, message, _LABEL_HINT)
 
 
-def lets_kubelet_start_with_labels_of_its_own(subject: Subject) -> Iterator[Finding]:
-    """kubelet's argument node-labels has no label that Kubernetes forbids a node: it would not even start."""
-    for part, labels in subject.fields(*_KUBELET_LABELS):
+def check_kubelet_labels(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a restricted label in the kubelet's node-labels argument, because the kubelet does not start."""
+    for part, labels in node_patches.fields(*_KUBELET_LABELS):
         for entry in labels.items or (labels,):
-            for label in (each.partition("=")[0].strip() for each in entry.text.split(",")):
+            for label in (pair.partition("=")[0].strip() for pair in entry.text.split(",")):
                 if not worker_may_set(label):
-                    message = f"kubelet does not start with the label {label}, which a node may not give itself"
-                    yield subject.finding(part, entry, message, _LATER)
+                    message = f"the kubelet will not start: a node may not set the label {label} on itself"
+                    yield node_patches.finding(part, entry, message, _LABEL_HINT)
 
 
-def sets_no_taint_on_a_worker(subject: Subject) -> Iterator[Finding]:
-    """A worker may not change its own taints. It can register with some, which Talos does itself from 1.14 on."""
-    if subject.topology.talos_of(subject.node).minor >= _REGISTERS_TAINTS:
+def check_worker_taints(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject machine.nodeTaints on a worker before Talos 1.14, because a worker may not change its own taints.
+
+    A worker can register with taints, and Talos 1.14 and later does this automatically.
+    """
+    if node_patches.topology.talos_of(node_patches.node).minor >= _WORKER_TAINTS_SINCE:
         return
-    for part, entry in _given_to_a_worker(subject, "nodeTaints"):
-        message = f"a worker may not give itself the taint {part.key(entry)}"
-        cure = "use machine.kubelet.extraConfig.registerWithTaints, which counts when the node registers"
-        yield subject.finding(part, entry, message, cure)
+    for part, entry in _worker_map_entries(node_patches, "nodeTaints"):
+        message = f"a worker may not set the taint {part.key(entry)} on itself"
+        cure = "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers"
+        yield node_patches.finding(part, entry, message, cure)
 
 
-def _given_to_a_worker(subject: Subject, key: str) -> Iterator[tuple[Part, Entry]]:
-    """What a map below machine has for a worker, and does not delete."""
-    for part, given in subject.fields("machine", key) if not subject.node.is_controlplane else ():
-        yield from ((part, entry) for entry in given.keys if entry.get(PATCH) is None and entry.path[-1] != PATCH)
+def _worker_map_entries(node_patches: NodePatches, key: str) -> Iterator[tuple[PatchPart, Entry]]:
+    """Yield the entries that a worker's patches set in a map under ``machine``, ignoring deletions."""
+    for part, mapping in node_patches.fields("machine", key) if not node_patches.node.is_controlplane else ():
+        yield from ((part, entry) for entry in mapping.keys if entry.get(PATCH) is None and entry.path[-1] != PATCH)
 
 
-def has_no_etcd_on_a_worker(subject: Subject) -> Iterator[Finding]:
-    """Talos refuses etcd settings on a worker, also when they are only to be deleted."""
-    if subject.node.is_controlplane:
+def check_worker_etcd(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject cluster.etcd in a worker's patches, even as a deletion, because Talos rejects it."""
+    if node_patches.node.is_controlplane:
         return
-    for part, entry in subject.fields(*_ETCD):
-        yield subject.finding(part, entry, "a worker has no cluster.etcd", "move it to a patch in controlplane/")
+    for part, entry in node_patches.fields(*_ETCD):
+        message = "cluster.etcd is not allowed on a worker"
+        yield node_patches.finding(part, entry, message, "move it to a patch in controlplane/")
 
 
-def keeps_control_plane_settings_off_workers(subject: Subject) -> Iterator[Finding]:
-    """No setting for control planes is only given to workers, which ignore it; none of their secrets is."""
-    if subject.node.is_controlplane:
+def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a control plane setting that reaches only workers, or that gives a worker a secret."""
+    if node_patches.node.is_controlplane:
         return
     for path in FOR_CONTROL_PLANES:
-        for part, entry in subject.fields(*path):
+        for part, entry in node_patches.fields(*path):
             if entry.is_empty or entry.get(PATCH) is not None:
                 continue
             cure = "move it to a patch in controlplane/"
             if part.patch.is_secret:
-                message = f"{written(path)} is for control planes, and this gives a worker the secret beside it"
-                yield subject.finding(part, entry, message, cure)
-            elif part.level not in _levels_of_control_planes(subject.topology):
-                message = f"{written(path)} is for control planes, and a worker ignores it"
-                yield subject.finding(part, entry, message, cure)
+                message = (
+                    f"{written(path)} is a control plane setting, and this patch would give its secret to a worker"
+                )
+                yield node_patches.finding(part, entry, message, cure)
+            elif part.level not in _control_plane_layers(node_patches.topology):
+                message = f"{written(path)} is a control plane setting, and workers ignore it"
+                yield node_patches.finding(part, entry, message, cure)
 
 
-def _levels_of_control_planes(topology: Topology) -> set[str]:
-    """What is said there does on control planes what it says."""
+def _control_plane_layers(topology: Topology) -> set[str]:
+    """Return the patch layers that apply to at least one control plane node."""
     return {level for node in topology.controlplanes for level in levels(topology, node)}
 
 
-def _other_name(given: str, name: str) -> str:
-    return f"names the machine {given}; the topology calls it {name}"
+def _hostname_mismatch(hostname: str, name: str) -> str:
+    return f"sets the hostname {hostname}, but the stack file names the node {name}"

@@ -1,4 +1,4 @@
-"""Bind mounts of kubelet and of the control plane's pods, beside the volumes that a machine has."""
+"""Check the bind mounts of the kubelet and of static pods against the node's volumes."""
 
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
@@ -11,8 +11,8 @@ from talos_stacks.machineconfig.paths import Path
 
 _MOUNTED = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 _NOT_MOUNTED = ("RawVolumeConfig", "SwapVolumeConfig")
-_AT = "/var/mnt"
-_SYSTEM = (
+_MOUNT_ROOT = "/var/mnt"
+_TALOS_PATHS = (
     *(
         "/dev",
         "/etc/cni",
@@ -26,17 +26,17 @@ _SYSTEM = (
     ),
     *("/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/log", "/var/run"),
 )
-"""What Talos itself mounts into kubelet, or keeps there."""
-_THERE = (
+"""Paths that Talos mounts into the kubelet, or manages itself."""
+_ROOT_DIRECTORIES = (
     *("/bin", "/dev", "/etc", "/lib", "/opt", "/proc", "/run"),
     *("/sbin", "/sys", "/system", "/tmp", "/usr", "/var"),  # noqa: S108 - nothing is written there
 )
-"""What the root file system of a machine has. It is read-only, so that nothing else can be made in it."""
+"""The directories in a node's root file system. It is read-only, so no others can be created."""
 
 
 @dataclass(frozen=True)
 class _Mount:
-    """One mount: what is mounted where, and the places that say it."""
+    """A bind mount, and its location in the config. ``keys`` names its source and destination fields."""
 
     source: str
     destination: str
@@ -47,112 +47,107 @@ class _Mount:
 
 @dataclass(frozen=True)
 class _Volumes:
-    """The volumes of a machine, each with the title of its document."""
+    """A node's volumes, as maps from volume name to document title."""
 
     final: Final
 
     @cached_property
     def mounted(self) -> Mapping[str, str]:
-        """Those with a mount point of their own."""
-        return self._of(_MOUNTED)
+        """The volumes that have a mount point."""
+        return self._titles(_MOUNTED)
 
     @cached_property
     def raw(self) -> Mapping[str, str]:
-        """Those that are mounted nowhere."""
-        return self._of(_NOT_MOUNTED)
+        """The volumes that are not mounted."""
+        return self._titles(_NOT_MOUNTED)
 
     @cached_property
     def partitions(self) -> tuple[str, ...]:
-        """Where machine.disks mounts partitions."""
+        """The mount points of the partitions in machine.disks."""
         places = self.final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint")
         return tuple(posixpath.normpath(place) for _, _, place in places if place)
 
-    def _of(self, kinds: tuple[str, ...]) -> Mapping[str, str]:
-        return {each.name: each.title for kind in kinds for each in self.final.configuration.of_kind(kind)}
+    def _titles(self, kinds: tuple[str, ...]) -> Mapping[str, str]:
+        return {document.name: document.title for kind in kinds for document in self.final.configuration.of_kind(kind)}
 
     def place(self, name: str) -> str:
         return self.final.place_of(("name",), {**self.mounted, **self.raw}[name])
 
 
-def mounts_volumes_and_hides_none(final: Final) -> Iterator[Finding]:
-    """A bind mount's source is the volume that it seems to mean, and it hides no volume and no path of Talos."""
-    volumes, before = _Volumes(final), list[_Mount]()
-    yield from _partitions(final, volumes)
+def check_mounts(final: Final) -> Iterator[Finding]:
+    """Warn when a bind mount misses the volume that it appears to target, or hides a volume or a Talos path."""
+    volumes, earlier = _Volumes(final), list[_Mount]()
+    yield from _partition_findings(final, volumes)
     for mount in _mounts(final):
         for key, message, cure in (
-            *_source(volumes, mount),
-            *_destination(volumes, mount),
-            *_hidden(final, mount, before),
+            *_source_problems(volumes, mount),
+            *_destination_problems(volumes, mount),
+            *_shadowed_mounts(final, mount, earlier),
         ):
             value = mount.source if key == mount.keys[0] else mount.destination
             yield final.finding(message, cure, title=mount.title, path=(*mount.path, key), value=value)
-        before.append(mount)
+        earlier.append(mount)
 
 
-def _partitions(final: Final, volumes: _Volumes) -> Iterator[Finding]:
-    """A partition of machine.disks is not mounted where a volume is."""
+def _partition_findings(final: Final, volumes: _Volumes) -> Iterator[Finding]:
+    """Report a machine.disks partition that is mounted over a volume."""
     for title, path, place in final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint"):
         for name in volumes.mounted:
-            if place and _is_in(f"{_AT}/{name}", posixpath.normpath(place)):
-                message = f"mounts a partition at {place}, which hides the volume {name} ({volumes.place(name)})"
-                yield final.finding(message, "choose another place for it", title=title, path=path)
+            if place and _is_under(f"{_MOUNT_ROOT}/{name}", posixpath.normpath(place)):
+                message = f"mounts a partition at {place}, which hides volume {name} ({volumes.place(name)})"
+                yield final.finding(message, "use another mount point", title=title, path=path)
 
 
-def _source(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
-    """What a mount seems to mean and does not mount: the key, the message and the cure."""
+def _source_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
+    """Yield the key, message and hint for a mount whose source is not what it appears to be."""
     source, key = mount.source, mount.keys[0]
-    if not any(_is_in(source, place) for place in _THERE):
-        name = next((each for each in source.split("/") if each in volumes.mounted), "")
-        message = f"mounts {source}, which cannot be there: the root file system is read-only"
-        yield (
-            key,
-            message,
-            f"write {key}: {_AT}/{name}" if name else "take a path in /var, or that of a volume in /var/mnt",
-        )
+    if not any(_is_under(source, place) for place in _ROOT_DIRECTORIES):
+        name = next((segment for segment in source.split("/") if segment in volumes.mounted), "")
+        message = f"mounts {source}, which cannot exist because the root file system is read-only"
+        cure = f"use {key}: {_MOUNT_ROOT}/{name}" if name else "use a path under /var, or a volume under /var/mnt"
+        yield key, message, cure
         return
-    if any(_is_in(source, place) for place in (*volumes.partitions, *_SYSTEM)) or not _is_in(source, "/var"):
+    if any(_is_under(source, place) for place in (*volumes.partitions, *_TALOS_PATHS)) or not _is_under(source, "/var"):
         return
     names = source.removeprefix("/var/").split("/")
-    name = names[1] if _is_in(source, _AT) and len(names) > 1 else ""
-    named = next((each for each in names if each in volumes.mounted or each in volumes.raw), "")
+    name = names[1] if _is_under(source, _MOUNT_ROOT) and len(names) > 1 else ""
+    volume = next((segment for segment in names if segment in volumes.mounted or segment in volumes.raw), "")
     if name and name in volumes.mounted:
         return
-    if named in volumes.raw:
-        message = f"mounts {source}, and the volume {named} ({volumes.place(named)}) has no file system to mount"
-        yield key, message, f"make {named} a UserVolumeConfig, or leave the mount out"
-    elif named:
-        right = f"{_AT}/{named}"
-        message = (
-            f"mounts {source}, which is on the system disk; the volume {named} ({volumes.place(named)}) is at {right}"
-        )
-        yield key, message, f"write {key}: {right}"
+    if volume in volumes.raw:
+        message = f"mounts {source}, but volume {volume} ({volumes.place(volume)}) has no file system"
+        yield key, message, f"make {volume} a UserVolumeConfig, or remove the mount"
+    elif volume:
+        actual = f"{_MOUNT_ROOT}/{volume}"
+        message = f"mounts {source} from the system disk, but volume {volume} ({volumes.place(volume)}) is at {actual}"
+        yield key, message, f"use {key}: {actual}"
     elif name:
-        message = f"mounts {source}, which is on the system disk: the machine has no volume {name}"
-        yield key, message, f"add a UserVolumeConfig {name}, or take a path outside of {_AT}"
+        message = f"mounts {source} from the system disk, because the node has no volume {name}"
+        yield key, message, f"add a UserVolumeConfig named {name}, or use a path outside {_MOUNT_ROOT}"
 
 
-def _destination(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
-    """What a mount hides from those who look at its destination."""
+def _destination_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
+    """Yield the key, message and hint for each volume or Talos path that a mount hides."""
     if mount.source == mount.destination:
         return
-    key, cure = mount.keys[1], "choose another place for it"
+    key, cure = mount.keys[1], "use another mount point"
     for name in volumes.mounted:
-        if _is_in(f"{_AT}/{name}", mount.destination):
-            yield key, f"hides the volume {name} ({volumes.place(name)}) behind {mount.source}", cure
-    for place in _SYSTEM:
-        if _is_in(place, mount.destination):
-            yield key, f"hides {place}, which Talos itself needs there, behind {mount.source}", cure
+        if _is_under(f"{_MOUNT_ROOT}/{name}", mount.destination):
+            yield key, f"hides volume {name} ({volumes.place(name)}) behind {mount.source}", cure
+    for place in _TALOS_PATHS:
+        if _is_under(place, mount.destination):
+            yield key, f"hides {place}, which Talos needs, behind {mount.source}", cure
             return
 
 
-def _hidden(final: Final, mount: _Mount, before: Sequence[_Mount]) -> Iterator[tuple[str, str, str]]:
-    """The mounts of the same list that this one is put over: they are made in their order."""
-    for other in before:
-        inside = _is_in(other.destination, mount.destination) and other.destination != mount.destination
+def _shadowed_mounts(final: Final, mount: _Mount, earlier: Sequence[_Mount]) -> Iterator[tuple[str, str, str]]:
+    """Report the earlier mounts in the same list that this mount covers. Mounts are created in order."""
+    for other in earlier:
+        inside = _is_under(other.destination, mount.destination) and other.destination != mount.destination
         if other.path[:-1] == mount.path[:-1] and inside and other.source != other.destination:
             place = final.place_of((*other.path, other.keys[1]))
-            message = f"hides the mount at {other.destination} ({place}), which is made before it"
-            yield mount.keys[1], message, "let the outer one come first, in a patch before the other"
+            message = f"hides the earlier mount at {other.destination} ({place})"
+            yield mount.keys[1], message, "move the outer mount to an earlier patch than the inner one"
 
 
 def _mounts(final: Final) -> Iterator[_Mount]:
@@ -164,20 +159,20 @@ def _mounts(final: Final) -> Iterator[_Mount]:
         ),
     )
     for path, keys in places:
-        for title, at, entry in final.all_at(*path, "*"):
+        for title, entry_path, entry in final.all_at(*path, "*"):
             source, destination = (str(entry.get(key, "")) for key in keys)
             if source.startswith("/") and entry.get("type", "bind") in ("bind", ""):
-                yield _Mount(posixpath.normpath(source), posixpath.normpath(destination), title, at, keys)
-    # The paths of the machine that a static pod gets; where it mounts them hides nothing from others.
+                yield _Mount(posixpath.normpath(source), posixpath.normpath(destination), title, entry_path, keys)
+    # For a static pod's hostPath volumes only the source matters: a mount inside the pod hides nothing from others.
     volumes = ("spec", "volumes", "*", "hostPath", "path")
-    for title, at, given in (
+    for title, entry_path, host_path in (
         *final.all_at("machine", "pods", "*", *volumes),
         *final.all_at("pod", *volumes, kinds=("KubeStaticPodConfig",)),
     ):
-        if str(given).startswith("/"):
-            source = posixpath.normpath(str(given))
-            yield _Mount(source, source, title, at[:-1], ("path", "path"))
+        if str(host_path).startswith("/"):
+            source = posixpath.normpath(str(host_path))
+            yield _Mount(source, source, title, entry_path[:-1], ("path", "path"))
 
 
-def _is_in(path: str, place: str) -> bool:
+def _is_under(path: str, place: str) -> bool:
     return path == place or path.startswith(f"{place.rstrip('/')}/")

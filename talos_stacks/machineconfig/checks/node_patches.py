@@ -1,4 +1,4 @@
-"""What a check looks at: the patches of one node, read once."""
+"""The parsed patches of one node, which are the input of the patch checks."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -16,106 +16,108 @@ from talos_stacks.machinery.fields import places_of
 from talos_stacks.topology import Node, Topology
 
 HIDDEN = "a secret value"
-"""What is shown of a text in clear that looks like a secret."""
+"""Shown instead of plaintext that looks like a secret."""
 
 
 @dataclass(frozen=True)
-class Part:
-    """One document of one patch."""
+class PatchPart:
+    """One YAML document of a patch."""
 
     patch: Patch
     document: Document
     index: int = 0
-    """Which of the patch's documents it is."""
+    """The document's position in the patch."""
 
     @property
     def level(self) -> str:
-        """The folder of the patch: `all`, `zone/dc1`."""
+        """The patch's directory, such as ``all`` or ``zone/dc1``."""
         return self.patch.source.rpartition("/")[0]
 
     @property
     def place(self) -> str:
-        """`patches/all/20-network.yaml.j2:3`, to name the other one of two."""
+        """The file and line, such as ``patches/all/20-network.yaml.j2:3``, for messages about a second location."""
         return self.place_of(self.document.root)
 
     def place_of(self, entry: Entry) -> str:
-        """The same for a value in it."""
+        """Return the file and line of a value in this document."""
         return f"{self.patch.file}:{self.patch.line(entry.line)}"
 
     @property
     def title(self) -> str:
-        """The document for a message."""
+        """The document's title, safe to show in a message."""
         return shown(self.document.title)
 
     def shown(self, entry: Entry) -> str:
-        """A value for a message: a mark where it is asked for, and nothing that looks like a secret in clear."""
+        """Format a value for a message. Secret references appear as markers, and plaintext secrets are hidden."""
         text = shown(entry.text)
         return HIDDEN if looks_secret(entry.path, text) and not is_mark(text) else text
 
     def key(self, entry: Entry) -> str:
-        """The key of a value for a message."""
+        """Format a value's key for a message."""
         return shown(str(entry.path[-1]))
 
 
 @dataclass(frozen=True)
-class Subject:
-    """The patches of one node in the order in which they merge."""
+class NodePatches:
+    """The patches of one node, in merge order."""
 
     topology: Topology
     node: Node
     patches: Sequence[Patch]
 
     @cached_property
-    def parts(self) -> tuple[Part, ...]:
-        """Every document that can be read."""
+    def parts(self) -> tuple[PatchPart, ...]:
+        """Every document that can be parsed."""
         return tuple(self._read())
 
     @property
-    def main(self) -> Iterator[Part]:
-        """The fragments of machine and cluster."""
+    def main(self) -> Iterator[PatchPart]:
+        """The v1alpha1 documents, which patch ``machine`` and ``cluster``."""
         return (part for part in self.parts if part.document.is_main)
 
     @cached_property
-    def typed(self) -> tuple[Part, ...]:
-        """The documents with a kind that are there in the end: one that is deleted later is not."""
-        found: list[Part] = []
+    def typed(self) -> tuple[PatchPart, ...]:
+        """The documents that have a kind, except those that a later patch deletes."""
+        remaining: list[PatchPart] = []
         for part in self.parts:
             kind, name = part.document.kind, part.document.name
             if deletes_whole(part.document):
-                found = [each for each in found if (each.document.kind, each.document.name) != (kind, name)]
+                remaining = [other for other in remaining if (other.document.kind, other.document.name) != (kind, name)]
             elif kind:
-                found.append(part)
-        return tuple(found)
+                remaining.append(part)
+        return tuple(remaining)
 
-    def fields(self, *path: str) -> Iterator[tuple[Part, Entry]]:
-        """Every value that is given at a path of machine or cluster, in order, whichever document says it."""
+    def fields(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
+        """Yield every value set for a v1alpha1 field in merge order, including in documents that replace the field."""
         places = {MAIN: path, **dict(places_of(path))}
         for kind, part in self._by_kind:
             entry = part.document.root.get(*map(str, places[kind])) if kind in places else None
             if entry is not None:
                 yield part, entry
 
-    def of_kind(self, *kinds: str) -> Iterator[Part]:
-        """The documents of some kinds."""
+    def of_kind(self, *kinds: str) -> Iterator[PatchPart]:
+        """Yield the documents of the given kinds."""
         return (part for part in self.typed if part.document.kind in kinds)
 
     def finding(
-        self, part: Part, entry: Entry | None, message: str, cure: str, *, called: Entry | None = None
+        self, part: PatchPart, entry: Entry | None, message: str, cure: str, *, called: Entry | None = None
     ) -> Finding:
-        """A finding at a value, or at the start of its document; `called` is what tells a map from others."""
-        at = entry or part.document.root
-        named = called or at
-        place = Place(part.patch.file, part.patch.line(at.line), at.path, part.document.place, (self.node.name,))
+        """Create a finding at a value, or at the start of its document. ``called`` is the entry that names a map."""
+        location = entry or part.document.root
+        named = called or location
+        place = Place(
+            part.patch.file, part.patch.line(location.line), location.path, part.document.place, (self.node.name,)
+        )
         return Finding(place, message, cure, value=part.shown(named) if named.text else "")
 
     @cached_property
-    def _by_kind(self) -> tuple[tuple[str, Part], ...]:
+    def _by_kind(self) -> tuple[tuple[str, PatchPart], ...]:
         return tuple((MAIN if part.document.is_main else part.document.kind, part) for part in self.parts)
 
-    def _read(self) -> Iterator[Part]:
+    def _read(self) -> Iterator[PatchPart]:
         for patch in self.patches:
             try:
                 documents = parse(patch.text)
-            except ConfigError:  # the first check says it
+            except ConfigError:  # the yaml check reports this
                 continue
-            yield from (Part(patch, document, index) for index, document in enumerate(documents))
+            yield from (PatchPart(patch, document, index) for index, document in enumerate(documents))

@@ -1,4 +1,4 @@
-"""Pod networks: the piece that each node gets, where arguments of kube-controller-manager say its size."""
+"""Check that the pod subnets can be divided into per-node CIDRs, given the kube-controller-manager arguments."""
 
 from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -7,110 +7,118 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.configuration import Final
 
 _ARGUMENTS = ("cluster", "controllerManager", "extraArgs")
-_WHETHER, _NO = "allocate-node-cidrs", ("false", "f", "0")
-"""The argument that says whether nodes get pieces at all: some CNIs have addresses of their own for pods."""
-_BOTH = "node-cidr-mask-size"
-_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
-_PIECES = {4: 24, 6: 64}
-"""The prefix lengths of a node's piece where no argument says another."""
-_MOST = 16
-"""kube-controller-manager refuses more bits between a pod network and a node's piece of it."""
+_ALLOCATE, _FALSE_WORDS = "allocate-node-cidrs", ("false", "f", "0")
+"""The argument that enables per-node CIDRs. Some CNIs turn it off and allocate pod addresses themselves."""
+_MASK_FLAG = "node-cidr-mask-size"
+_FAMILY_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
+_DEFAULT_MASKS = {4: 24, 6: 64}
+"""The default prefix length of a node CIDR, by IP version."""
+_MAX_MASK_GAP = 16
+"""The largest difference in prefix length between pod subnet and node CIDR that kube-controller-manager accepts."""
 _LENGTHS = frozenset(map(str, range(33)))
 _MAX_PODS = ("machine", "kubelet", "extraConfig", "maxPods")
 _PODS = ("cluster", "network", "podSubnets")
 
 
-def cuts_pod_networks_into_pieces(final: Final) -> Iterator[Finding]:
-    """Each pod network has a piece for every node, of the size that kube-controller-manager cuts it into."""
+def check_node_cidr_mask(final: Final) -> Iterator[Finding]:
+    """Reject a pod subnet or node CIDR mask size that cannot give every node its own pod CIDR."""
     arguments, networks = _arguments(final), _networks(final)
-    if not final.node.is_controlplane or arguments.get(_WHETHER, "").lower() in _NO:
+    if not final.node.is_controlplane or arguments.get(_ALLOCATE, "").lower() in _FALSE_WORDS:
         return
     nodes = len(final.topology.nodes)
-    for flag in (_BOTH, *_FLAGS.values()):
+    for flag in (_MASK_FLAG, *_FAMILY_FLAGS.values()):
         if flag in arguments:
             value, path = arguments[flag], (*_ARGUMENTS, flag)
-            for message, cure in _wrong(flag, value, networks, nodes):
-                yield final.finding(f"{flag} {value or 'nothing'} {message}", cure, path=path, value=value)
-    if _BOTH in arguments:
+            for message, cure in _mask_problems(flag, value, networks, nodes):
+                yield final.finding(f"{flag} {value or '(empty)'} {message}", cure, path=path, value=value)
+    if _MASK_FLAG in arguments:
         return
     for index, network in enumerate(final.topology.network.pod_subnets):
-        if _FLAGS[network.version] not in arguments:
-            for message, cure in _without_a_mask(network, nodes):
+        if _FAMILY_FLAGS[network.version] not in arguments:
+            for message, cure in _default_mask_problems(network, nodes):
                 yield Finding.at(("network", "podSubnets", index), str(network), message, cure)
 
 
-def has_an_address_for_each_pod(final: Final) -> Iterator[Finding]:
-    """A control plane's piece of the IPv4 pod network has an address for each pod that its kubelet takes."""
-    arguments, most = _arguments(final), final.find(*_MAX_PODS) or 110
-    mask = next((arguments[flag] for flag in (_FLAGS[4], _BOTH) if flag in arguments), str(_PIECES[4]))
+def check_max_pods(final: Final) -> Iterator[Finding]:
+    """Warn when a control plane node's IPv4 pod CIDR has fewer addresses than the kubelet's maxPods."""
+    arguments, max_pods = _arguments(final), final.find(*_MAX_PODS) or 110
+    mask = next(
+        (arguments[flag] for flag in (_FAMILY_FLAGS[4], _MASK_FLAG) if flag in arguments), str(_DEFAULT_MASKS[4])
+    )
     has_ipv4 = any(subnet.version == 4 for subnet in final.topology.network.pod_subnets)
-    if not (has_ipv4 and final.node.is_controlplane and isinstance(most, int) and mask in _LENGTHS):
+    if not (has_ipv4 and final.node.is_controlplane and isinstance(max_pods, int) and mask in _LENGTHS):
         return
-    if arguments.get(_WHETHER, "").lower() in _NO:
+    if arguments.get(_ALLOCATE, "").lower() in _FALSE_WORDS:
         return
-    free = max(2 ** (32 - int(mask)) - 3, 0)  # but for the network's, the bridge's and the last one
-    if most > free:
-        message = f"lets {most} pods onto a node, and its piece of the pod network, a /{mask}, has addresses for {free}"
-        cure = f"set maxPods of machine.kubelet.extraConfig to at most {free}, or give nodes larger pieces: {_FLAGS[4]}"
-        path = _MAX_PODS if final.find(*_MAX_PODS) else (*_ARGUMENTS, _FLAGS[4] if _FLAGS[4] in arguments else _BOTH)
+    free = max(2 ** (32 - int(mask)) - 3, 0)  # minus the network, bridge and broadcast addresses
+    if max_pods > free:
+        message = f"allows {max_pods} pods per node, but a /{mask} node CIDR has only {free} addresses"
+        cure = f"set machine.kubelet.extraConfig.maxPods to {free} or less, or lower {_FAMILY_FLAGS[4]}"
+        path = (
+            _MAX_PODS
+            if final.find(*_MAX_PODS)
+            else (*_ARGUMENTS, _FAMILY_FLAGS[4] if _FAMILY_FLAGS[4] in arguments else _MASK_FLAG)
+        )
         yield final.finding(message, cure, path=path)
 
 
 def _arguments(final: Final) -> dict[str, str]:
-    """Those of kube-controller-manager; of several values the last one counts."""
-    given = final.find(*_ARGUMENTS) or {}
-    return {flag: str(value[-1] if isinstance(value, list) and value else value) for flag, value in given.items()}
+    """Return the kube-controller-manager arguments. If an argument is repeated, the last value wins."""
+    arguments = final.find(*_ARGUMENTS) or {}
+    return {flag: str(value[-1] if isinstance(value, list) and value else value) for flag, value in arguments.items()}
 
 
-def _without_a_mask(network: IPv4Network | IPv6Network, nodes: int) -> Iterator[tuple[str, str]]:
-    """What is wrong with a pod network that is cut as no argument says otherwise, and the cure."""
-    piece = _PIECES[network.version]
-    bits = piece - network.prefixlen
-    otherwise = f", or set {_FLAGS[network.version]} of cluster.controllerManager.extraArgs"
-    if bits > _MOST:
+def _default_mask_problems(network: IPv4Network | IPv6Network, nodes: int) -> Iterator[tuple[str, str]]:
+    """Yield a message and a hint if a pod subnet does not work with the default node CIDR mask."""
+    mask = _DEFAULT_MASKS[network.version]
+    bits = mask - network.prefixlen
+    alternative = f", or set {_FAMILY_FLAGS[network.version]} in cluster.controllerManager.extraArgs"
+    if bits > _MAX_MASK_GAP:
         yield (
             "is too large for kube-controller-manager",
-            f"give it a prefix length of /{piece - _MOST} or more{otherwise}",
+            f"use a prefix length of /{mask - _MAX_MASK_GAP} or longer{alternative}",
         )
     elif bits < 0 or 2**bits < nodes:
-        fits = f"give it a prefix length of /{piece - (nodes - 1).bit_length()} or less{otherwise}"
-        yield f"cannot give a /{piece} to each of {nodes} nodes", fits
+        cure = f"use a prefix length of /{mask - (nodes - 1).bit_length()} or shorter{alternative}"
+        yield f"is too small to give each of {nodes} nodes a /{mask}", cure
 
 
-def _wrong(
+def _mask_problems(
     flag: str, value: str, networks: dict[int, IPv4Network | IPv6Network], nodes: int
 ) -> Iterator[tuple[str, str]]:
-    """What is wrong with a mask, and the cure."""
-    if flag == _BOTH and len(networks) > 1:
-        yield "is refused with pod networks of both families", f"use {' and '.join(_FLAGS.values())} instead"
+    """Yield a message and a hint if a node CIDR mask argument is invalid."""
+    if flag == _MASK_FLAG and len(networks) > 1:
+        yield "is not allowed with dual-stack pod subnets", f"use {' and '.join(_FAMILY_FLAGS.values())} instead"
         return
-    version = next((family for family, name in _FLAGS.items() if name == flag), next(iter(networks), 4))
+    version = next((family for family, name in _FAMILY_FLAGS.items() if name == flag), next(iter(networks), 4))
     network = networks.get(version)
     if network is None:
-        yield f"is for IPv{version}, and no pod network is", "leave it out"
+        yield f"is for IPv{version}, but there is no IPv{version} pod subnet", "remove it"
         return
     longest, bits = network.max_prefixlen, (nodes - 1).bit_length()
-    smallest, largest = network.prefixlen + bits, min(longest, network.prefixlen + _MOST)
-    cure = f"give it a length from {smallest} to {largest}" if smallest <= largest else "give pods a larger network"
+    smallest, largest = network.prefixlen + bits, min(longest, network.prefixlen + _MAX_MASK_GAP)
+    cure = f"use a value from {smallest} to {largest}" if smallest <= largest else "use a larger pod subnet"
     if not (value.isascii() and value.isdigit()) or int(value) > longest:
-        yield f"is no prefix length of IPv{version}", cure
+        yield f"is not a valid IPv{version} prefix length", cure
     elif int(value) < network.prefixlen:
-        yield f"is larger than the pod network {network} itself", cure
-    elif int(value) - network.prefixlen > _MOST:
+        yield f"makes node CIDRs larger than the pod subnet {network}", cure
+    elif int(value) - network.prefixlen > _MAX_MASK_GAP:
+        gap = int(value) - network.prefixlen
         yield (
-            f"is {int(value) - network.prefixlen} bits away from the pod network {network}, and {_MOST} are taken",
+            f"is {gap} bits longer than the prefix of the pod subnet {network}, and the limit is {_MAX_MASK_GAP}",
             cure,
         )
     elif int(value) < smallest:
-        yield f"leaves {network} {2 ** (int(value) - network.prefixlen)} pieces for {nodes} nodes", cure
+        count = 2 ** (int(value) - network.prefixlen)
+        yield f"leaves room in {network} for only {count} of {nodes} nodes", cure
 
 
 def _networks(final: Final) -> dict[int, IPv4Network | IPv6Network]:
-    found: dict[int, IPv4Network | IPv6Network] = {}
+    networks: dict[int, IPv4Network | IPv6Network] = {}
     for text in final.find(*_PODS) or ():
         try:
             network = ip_network(text, strict=False)
-        except ValueError:  # the validation says it
+        except ValueError:  # Talos's validation reports this
             continue
-        found.setdefault(network.version, network)
-    return found
+        networks.setdefault(network.version, network)
+    return networks

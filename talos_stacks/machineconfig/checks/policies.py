@@ -1,4 +1,4 @@
-"""What the API server goes through in order: audit rules, keys for encryption at rest; and whom it lets in unnamed."""
+"""Check the API server's audit rules, encryption providers and anonymous access."""
 
 from collections.abc import Iterator
 
@@ -8,31 +8,34 @@ from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machinery.encryption import ENCRYPTION
 
 _RULES = ("cluster", "apiServer", "auditPolicy", "rules")
-_ALL = frozenset(("level", "omitStages", "omitManagedFields"))
-"""What an audit rule says that does not narrow what it is for."""
+_NON_SELECTING_KEYS = frozenset(("level", "omitStages", "omitManagedFields"))
+"""Audit rule keys that do not narrow which requests the rule matches."""
 _AUTHENTICATION = "KubeAuthenticationConfig"
 _RESOURCES = ("config", "resources", "*", "resources", "*")
 
 
-def reaches_what_it_says(final: Final) -> Iterator[Finding]:
-    """No audit rule stands behind one for everything, and no resource has a second list of keys: the first counts."""
+def check_unreachable_rules(final: Final) -> Iterator[Finding]:
+    """Warn about audit rules after a catch-all rule, and a second key list for a resource, as the first match wins."""
     rules = [rule for _, rule in all_at(final.configuration.fields, *_RULES, "*")]
-    whole = next((at for at, rule in enumerate(rules) if isinstance(rule, dict) and rule.keys() <= _ALL), len(rules))
-    if whole + 1 < len(rules):
-        message = f"the audit rule never matches: rule {whole + 1} before it is for everything"
-        yield final.finding(message, "put it before that one", path=(*_RULES, whole + 1))
+    catch_all = next(
+        (index for index, rule in enumerate(rules) if isinstance(rule, dict) and rule.keys() <= _NON_SELECTING_KEYS),
+        len(rules),
+    )
+    if catch_all + 1 < len(rules):
+        message = f"this audit rule never matches, because rule {catch_all + 1} before it matches everything"
+        yield final.finding(message, "move it before that rule", path=(*_RULES, catch_all + 1))
     first: dict[str, Path] = {}
     for title, path, resource in final.all_at(*_RESOURCES, kinds=(ENCRYPTION,)):
         if first.setdefault(str(resource), path) != path:
             place = final.place_of(first[str(resource)], title)
-            message = f"the keys for {resource} are never used: {place} has others, and the first count"
-            yield final.finding(message, "take it out", title=title, path=path, value=str(resource))
+            message = f"these keys for {resource} are never used, because the keys in {place} come first"
+            yield final.finding(message, "remove them", title=title, path=path, value=str(resource))
 
 
-def says_who_needs_no_name(final: Final) -> Iterator[Finding]:
-    """The document about authentication says where nobody needs a name: without a word on it, that is everywhere."""
+def check_anonymous_access(final: Final) -> Iterator[Finding]:
+    """Warn when a KubeAuthenticationConfig omits anonymous, which then allows anonymous requests everywhere."""
     for document in final.configuration.of_kind(_AUTHENTICATION):
         if "anonymous" not in (document.values.get("configuration") or {}):
-            message = "says nothing of anonymous, and the API server then takes requests without a name everywhere"
-            cure = "add anonymous: {enabled: false}, or conditions with paths such as /livez"
+            message = "does not set anonymous, so the API server accepts anonymous requests on all paths"
+            cure = "add anonymous: {enabled: false}, or limit it with conditions for paths such as /livez"
             yield final.finding(message, cure, title=document.title, path=("configuration",))

@@ -1,36 +1,36 @@
-"""The link that holds the node's address: the stack file describes it, and a patch only adds to it."""
+"""Check patches against the primary link, which holds the node's address and is defined by the stack file."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_interface
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.interfaces import address_of, named_entries, vlan_of
-from talos_stacks.machineconfig.checks.network import ON
-from talos_stacks.machineconfig.checks.node_patches import Part, Subject
-from talos_stacks.machineconfig.checks.ports import takes_the_link
+from talos_stacks.machineconfig.checks.interfaces import address_of, named_interfaces, vlan_of
+from talos_stacks.machineconfig.checks.network import TRUE_WORDS
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.checks.ports import check_link_members
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.templates.context import DOCUMENTS
 from talos_stacks.topology import Link
 from talos_stacks.topology.link import ETHERNET, vlan_name
 
-_PORTS = ("interfaces", "deviceSelectors", "links")
-"""What says the ports of a bond."""
-_LINKS = ("LinkConfig", "BondConfig", "VLANConfig")
-_OFF = ("false", "no", "off")
-_EVERYWHERE = ("", "0.0.0.0/0", "::/0")
+_MEMBER_KEYS = ("interfaces", "deviceSelectors", "links")
+"""The keys that list a bond's members."""
+_LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig")
+_FALSE_WORDS = ("false", "no", "off")
+_DEFAULT_DESTINATIONS = ("", "0.0.0.0/0", "::/0")
 """The destinations of a default route."""
-_METRICS = ("", "0", "1024")
-"""What Talos gives a route that names no metric, however it is written."""
+_DEFAULT_METRICS = ("", "0", "1024")
+"""The spellings of the metric that Talos gives a route by default."""
 
 
 @dataclass(frozen=True)
-class _Own:
-    """What the program's own patch says of the link, and the part of it that holds the address: itself or its VLAN."""
+class _PrimaryLink:
+    """The primary link in the built-in patch. ``holder`` has the node's address: the link itself, or its VLAN."""
 
-    part: Part
+    part: PatchPart
     entry: Entry
-    holder_part: Part
+    holder_part: PatchPart
     holder: Entry
 
     @property
@@ -38,84 +38,97 @@ class _Own:
         return self.holder_part.place_of(self.holder)
 
 
-def leaves_the_link_as_the_stack_file_has_it(subject: Subject) -> Iterator[Finding]:
-    """No patch gives the link of the node's address another MTU, bond, address, default route or DHCP, or takes it."""
-    own, link = _own(subject), subject.topology.link_of(subject.node)
-    if own is None:
+def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a patch that changes the MTU, bond, address, default route or DHCP of the link with the node's address.
+
+    It also rejects disabling that link, or making it a member of another link.
+    """
+    primary, link = _find_primary_link(node_patches), node_patches.topology.link_of(node_patches.node)
+    if primary is None:
         return
-    yield from takes_the_link(subject, own.part, own.entry, own.place, _holder_name(subject))
-    for part, entry, name in _described(subject):
-        is_the_link = name.text == subject.topology.interface_of(subject.node)
-        if entry in (own.entry, own.holder) or not (is_the_link or name.text == _holder_name(subject)):
+    yield from check_link_members(node_patches, primary.part, primary.entry, primary.place, _holder_name(node_patches))
+    for part, entry, name in _named_links(node_patches):
+        is_the_link = name.text == node_patches.topology.interface_of(node_patches.node)
+        if entry in (primary.entry, primary.holder) or not (is_the_link or name.text == _holder_name(node_patches)):
             continue
-        ignored = f"makes Talos ignore the link of {own.place}, which then has no address"
-        yield from _switched(subject, part, entry, "ignore", ON, ignored)
-        turned_off = f"turns the link of {own.place} off, which has an address"
-        yield from _switched(subject, part, entry, "up", _OFF, turned_off)
+        ignored = f"makes Talos ignore the primary link ({primary.place}), leaving it without an address"
+        yield from _flag_findings(node_patches, part, entry, "ignore", TRUE_WORDS, ignored)
+        turned_off = f"takes down the primary link ({primary.place}), which holds the node's address"
+        yield from _flag_findings(node_patches, part, entry, "up", _FALSE_WORDS, turned_off)
         if is_the_link and link is not None:
-            place = own.part.place_of(own.entry)
-            yield from _mtu(subject, place, part, entry, link.mtu or ETHERNET, "the link's mtu")
-            yield from _bond(subject, own, part, entry, link)
-        for holder in _holders(subject, part, entry, name.text):
-            yield from _addresses(subject, own, part, holder)
-            yield from _default_route(subject, own, part, holder)
+            place = primary.part.place_of(primary.entry)
+            yield from _mtu_findings(node_patches, place, part, entry, link.mtu or ETHERNET, "the link's mtu")
+            yield from _bond_findings(node_patches, primary, part, entry, link)
+        for holder in _holders(node_patches, part, entry, name.text):
+            yield from _address_findings(node_patches, primary, part, holder)
+            yield from _default_route_findings(node_patches, primary, part, holder)
             if link is not None and link.vlan is not None:
                 mtu = link.vlan.mtu or link.mtu or ETHERNET
-                yield from _mtu(subject, own.place, part, holder, mtu, "the mtu of the link's vlan")
-                asks = f"turns on DHCP on the link of {own.place}, which has {_own_address(subject)} from the topology"
-                yield from _switched(subject, part, holder, "dhcp", ON, asks)
+                yield from _mtu_findings(node_patches, primary.place, part, holder, mtu, "the link's vlan.mtu")
+                address = _node_cidr(node_patches)
+                message = (
+                    f"enables DHCP on the primary link ({primary.place}), which gets {address} from the stack file"
+                )
+                yield from _flag_findings(node_patches, part, holder, "dhcp", TRUE_WORDS, message)
 
 
-def _described(subject: Subject) -> Iterator[tuple[Part, Entry, Entry]]:
-    """Every link that is named, with its name: entries of machine.network.interfaces, or documents after them."""
-    yield from named_entries(subject)
-    for part in subject.of_kind(*_LINKS) if subject.topology.versions.contract >= DOCUMENTS else ():
+def _named_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
+    """Yield each named link with its name: machine.network.interfaces entries first, then documents."""
+    yield from named_interfaces(node_patches)
+    for part in node_patches.of_kind(*_LINK_KINDS) if node_patches.topology.versions.contract >= DOCUMENTS else ():
         name = part.document.root.get("name")
         if name is not None:
             yield part, part.document.root, name
 
 
-def _own(subject: Subject) -> _Own | None:
-    """The first that gives the link the node's address, or that is there where a DHCP server gives it."""
-    address, leases, link = _own_address(subject), subject.topology.platform.leases, None
-    for part, entry, name in _described(subject):
-        if name.text == subject.topology.interface_of(subject.node):
+def _find_primary_link(node_patches: NodePatches) -> _PrimaryLink | None:
+    """Find the first entry that assigns the node's address, or the link's first entry if DHCP assigns it."""
+    address, leases, link = _node_cidr(node_patches), node_patches.topology.platform.leases, None
+    for part, entry, name in _named_links(node_patches):
+        if name.text == node_patches.topology.interface_of(node_patches.node):
             link = link or (part, entry)
-        for holder in _holders(subject, part, entry, name.text):
-            if link is not None and (leases or address in {item.text for item in _given(holder)}):
-                return _Own(*link, part, holder)
+        for holder in _holders(node_patches, part, entry, name.text):
+            if link is not None and (leases or address in {item.text for item in _address_entries(holder)}):
+                return _PrimaryLink(*link, part, holder)
     return None
 
 
-def _holders(subject: Subject, part: Part, entry: Entry, name: str) -> list[Entry]:
-    """What of a link's description can hold the node's address."""
-    link = subject.topology.link_of(subject.node)
-    if name == _holder_name(subject):
+def _holders(node_patches: NodePatches, part: PatchPart, entry: Entry, name: str) -> list[Entry]:
+    """Return the parts of a link's entry that can hold the node's address."""
+    link = node_patches.topology.link_of(node_patches.node)
+    if name == _holder_name(node_patches):
         return [entry]
     if part.document.kind or link is None or link.vlan is None or name != link.name:
         return []
     return [vlan for vlan in entry.listed("vlans") if vlan_of(vlan) == link.vlan.id]
 
 
-def _holder_name(subject: Subject) -> str | None:
-    """The link that holds the node's address, as Talos names it."""
-    link, interface = subject.topology.link_of(subject.node), subject.topology.interface_of(subject.node)
+def _holder_name(node_patches: NodePatches) -> str | None:
+    """Return Talos's name for the link that holds the node's address."""
+    link, interface = (
+        node_patches.topology.link_of(node_patches.node),
+        node_patches.topology.interface_of(node_patches.node),
+    )
     return vlan_name(link.name, link.vlan.id) if link is not None and link.vlan is not None else interface
 
 
-def _own_address(subject: Subject) -> str:
-    return subject.topology.with_prefix(subject.node.address)
+def _node_cidr(node_patches: NodePatches) -> str:
+    return node_patches.topology.with_prefix(node_patches.node.address)
 
 
-def _mtu(subject: Subject, place: str, part: Part, entry: Entry, wanted: int, key: str) -> Iterator[Finding]:
+def _mtu_findings(
+    node_patches: NodePatches, place: str, part: PatchPart, entry: Entry, expected: int, key: str
+) -> Iterator[Finding]:
     mtu = entry.get("mtu")
-    if mtu is not None and mtu.text not in ("", str(wanted)):
-        message = f"sets an MTU of {part.shown(mtu)} on the link of {place}, which has {wanted}"
-        yield subject.finding(part, mtu, message, f"set {key} in the stack file instead")
+    if mtu is not None and mtu.text not in ("", str(expected)):
+        message = f"sets MTU {part.shown(mtu)} on the primary link ({place}), which has MTU {expected}"
+        yield node_patches.finding(part, mtu, message, f"set {key} in the stack file instead")
 
 
-def _bond(subject: Subject, own: _Own, part: Part, entry: Entry, link: Link) -> Iterator[Finding]:
-    """What a patch says of the bond otherwise than the stack file; options that it cannot say are free."""
+def _bond_findings(
+    node_patches: NodePatches, primary: _PrimaryLink, part: PatchPart, entry: Entry, link: Link
+) -> Iterator[Finding]:
+    """Report bond options that differ from the stack file. Options that the stack file cannot set are allowed."""
     bond = entry if part.document.kind else entry.get("bond")
     if bond is None or link.bond is None:
         return
@@ -123,57 +136,63 @@ def _bond(subject: Subject, own: _Own, part: Part, entry: Entry, link: Link) -> 
     options["bondMode"] = options["mode"]
     for option in bond.keys:
         key = str(option.path[-1])
-        says = key in _PORTS or (key in options and str(options[key]) != option.text)
-        if says and not option.is_empty:
-            message = f"gives {part.key(option)} to the bond of {own.part.place_of(own.entry)}"
-            yield subject.finding(part, option, message, "set it in the link's bond in the stack file instead")
+        overrides = key in _MEMBER_KEYS or (key in options and str(options[key]) != option.text)
+        if overrides and not option.is_empty:
+            message = f"overrides {part.key(option)} of the bond at {primary.part.place_of(primary.entry)}"
+            yield node_patches.finding(part, option, message, "set it in the link's bond in the stack file instead")
 
 
-def _addresses(subject: Subject, own: _Own, part: Part, holder: Entry) -> Iterator[Finding]:
-    """A second IPv4 address beside one that is given. One of the node networks that is not the node's is another's."""
-    for item in () if subject.topology.platform.leases else _given(holder):
+def _address_findings(
+    node_patches: NodePatches, primary: _PrimaryLink, part: PatchPart, holder: Entry
+) -> Iterator[Finding]:
+    """Report a second IPv4 address on a static link. The address check covers addresses in the node networks."""
+    for item in () if node_patches.topology.platform.leases else _address_entries(holder):
         address = address_of(item.text)
         if address is None or address.version == 6:
             continue
-        others = address != subject.node.address and subject.topology.network.network_of(address)
-        if others or str(ip_interface(item.text)) == _own_address(subject):
+        is_in_node_network = address != node_patches.node.address and node_patches.topology.network.network_of(address)
+        if is_in_node_network or str(ip_interface(item.text)) == _node_cidr(node_patches):
             continue
-        message = f"gives {part.shown(item)} to the link of {own.place}, which has {_own_address(subject)}"
-        yield subject.finding(part, item, message, "leave it out, or put it on another interface or VLAN")
+        message = f"adds {part.shown(item)} to the primary link ({primary.place}), which has {_node_cidr(node_patches)}"
+        yield node_patches.finding(part, item, message, "remove it, or put it on another interface or VLAN")
 
 
-def _switched(
-    subject: Subject, part: Part, entry: Entry, key: str, words: tuple[str, ...], message: str
+def _flag_findings(
+    node_patches: NodePatches, part: PatchPart, entry: Entry, key: str, words: tuple[str, ...], message: str
 ) -> Iterator[Finding]:
-    """A switch that is turned on, or off."""
+    """Report a boolean key whose value is one of ``words``."""
     switch = entry.get(key)
     if switch is not None and switch.text.lower() in words:
-        yield subject.finding(part, switch, message, "leave it out")
+        yield node_patches.finding(part, switch, message, "remove it")
 
 
-def _default_route(subject: Subject, own: _Own, part: Part, holder: Entry) -> Iterator[Finding]:
-    """A second default route of a family that no metric puts behind the first."""
-    for family, first in _default_gateways(own.holder):
-        for another, gateway in _default_gateways(holder):
-            if another == family and gateway.text != first.text:
+def _default_route_findings(
+    node_patches: NodePatches, primary: _PrimaryLink, part: PatchPart, holder: Entry
+) -> Iterator[Finding]:
+    """Report a second default route of the same IP family with the default metric."""
+    for family, first in _default_gateways(primary.holder):
+        for other_family, gateway in _default_gateways(holder):
+            if other_family == family and gateway.text != first.text:
                 message = (
-                    f"gives a second default route, through {part.shown(gateway)}, to the link of {own.place},"
+                    f"adds a second default route via {part.shown(gateway)} to the primary link ({primary.place}),"
                     f" whose gateway is {first.text}"
                 )
                 cure = "set the gateway in the stack file instead, or give the route a metric above 1024"
-                yield subject.finding(part, gateway, message, cure)
+                yield node_patches.finding(part, gateway, message, cure)
 
 
 def _default_gateways(holder: Entry) -> Iterator[tuple[int, Entry]]:
-    """Each with its family."""
+    """Yield the IP version and gateway of each default route that has the default metric."""
     for route in holder.listed("routes"):
         network, gateway = route.get("network") or route.get("destination"), route.get("gateway")
         metric = route.get("metric")
-        is_first = (network is None or network.text in _EVERYWHERE) and (not metric or metric.text in _METRICS)
-        if is_first and gateway is not None and (address := address_of(gateway.text)):
+        is_default = (network is None or network.text in _DEFAULT_DESTINATIONS) and (
+            not metric or metric.text in _DEFAULT_METRICS
+        )
+        if is_default and gateway is not None and (address := address_of(gateway.text)):
             yield address.version, gateway
 
 
-def _given(holder: Entry) -> tuple[Entry, ...]:
+def _address_entries(holder: Entry) -> tuple[Entry, ...]:
     cidr = holder.get("cidr")
     return (*(item.get("address") or item for item in holder.listed("addresses")), *([cidr] if cidr else ()))

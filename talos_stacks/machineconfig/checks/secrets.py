@@ -1,62 +1,60 @@
-"""Secrets: those of machines come from the stack, and no patch has another one in clear."""
+"""Check that patches set no machine secrets and contain no plaintext secrets."""
 
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.node_patches import Part, Subject
+from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.paths import MAIN, written
 from talos_stacks.machineconfig.redaction import IN_BUNDLE
 from talos_stacks.machineconfig.secret_detection import in_clear
 from talos_stacks.machinery.encryption import ENCRYPTION
 
-_OLDER_KEY = ("cluster", "aescbcEncryptionSecret")
-"""API servers read with it what was encrypted before secretbox. No secrets.yaml has both: a patch may ask for it."""
+_AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
+"""Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
 
 
-def leaves_machine_secrets_to_the_stack(subject: Subject) -> Iterator[Finding]:
-    """No patch sets a machine secret: with one of its own, a machine is not one of the cluster."""
+def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a patch that sets a machine secret, because a node with different secrets cannot join the cluster."""
     for path, key in IN_BUNDLE.items():
-        for part, entry in (*subject.fields(*path), *_operations(subject, path)):
-            if entry.is_empty or (path[1] == "etcd" and not subject.node.is_controlplane):  # its own check says it
+        for part, entry in (*node_patches.fields(*path), *_json_patch_entries(node_patches, path)):
+            if entry.is_empty or (path[1] == "etcd" and not node_patches.node.is_controlplane):  # see worker-etcd
                 continue
-            if path == _OLDER_KEY and part.patch.is_secret:
+            if path == _AESCBC_KEY and part.patch.is_secret:
                 continue
-            if part.document.kind == ENCRYPTION:  # it lists keys, and a patch may bring more
+            if part.document.kind == ENCRYPTION:  # this document lists keys, and a patch may add more
                 continue
             place = written(part.document.place, entry.path) if part.document.kind else written(MAIN, path)
-            message = f"{place} is a machine secret, and those come from the secrets of the stack"
-            cure = f"leave it out; to bring your own, import a secrets.yaml that has it as {key} (secrets.importFrom)"
-            if path == _OLDER_KEY:
-                cure = (
-                    'leave it out; to go on reading what it has encrypted, ask for it with {{ secret("...") | flow }}'
-                )
-            yield replace(subject.finding(part, entry, message, cure), value="")
+            message = f"{place} is a machine secret, which the stack manages"
+            cure = f"remove it; to use your own, import a secrets.yaml that has {key} (secrets.importFrom)"
+            if path == _AESCBC_KEY:
+                cure = 'remove the value; to keep reading data encrypted with it, use {{ secret("...") | flow }}'
+            yield replace(node_patches.finding(part, entry, message, cure), value="")
 
 
-def asks_for_its_secrets(subject: Subject) -> Iterator[Finding]:
-    """What is a secret by its key, its name or its form comes from secret("name"), and no file has it in clear text."""
-    for part in subject.parts:
-        for entry in _in_clear(part.patch.text)[part.index]:
-            message = f"{written(part.document.place, entry.path)} has a secret in clear text"
+def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
+    """Warn when a patch has a plaintext value that looks like a secret, judging by its key, name or format."""
+    for part in node_patches.parts:
+        for entry in _plaintext_secrets(part.patch.text)[part.index]:
+            message = f"{written(part.document.place, entry.path)} contains a plaintext secret"
             cure = (
-                'ask for it with {{ secret("...") }}, inside a manifest with | flow, in a file whose name ends in .j2:'
-                " this one is under version control"
+                'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
+                " (inside a manifest, add | flow)"
             )
-            yield replace(subject.finding(part, entry, message, cure), value="")
+            yield replace(node_patches.finding(part, entry, message, cure), value="")
 
 
 @lru_cache(maxsize=8192)
-def _in_clear(text: str) -> tuple[tuple[Entry, ...], ...]:
-    """Those of each document of a text."""
+def _plaintext_secrets(text: str) -> tuple[tuple[Entry, ...], ...]:
+    """Return the plaintext secrets in each document of a patch."""
     return tuple(tuple(in_clear(document)) for document in parse(text))
 
 
-def _operations(subject: Subject, path: tuple[str, ...]) -> Iterator[tuple[Part, Entry]]:
-    """What the operations of JSON patches say of a place or change in it, from the operation's own line on."""
-    for part in subject.parts:
+def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
+    """Yield the JSON patch operations that touch ``path``, or the value that an operation sets there."""
+    for part in node_patches.parts:
         for item in part.document.root.items:
             for pointer in filter(None, (item.get("path"), item.get("from"))):
                 parts = tuple(pointer.text.removeprefix("/").split("/"))

@@ -1,8 +1,8 @@
-"""What a disk selector says of a disk of which only some attributes are known: that it fits, that it does not, or None.
+"""Evaluate a disk selector against a disk whose attributes are only partly known: True, False or None for unknown.
 
-Talos's expressions are read as Python's, which have the same operators but for a few words. What is computed is what
-tells disks apart: comparisons, sizes, lists of links, beginnings and endings of text, and their combinations.
-Everything else is not known.
+Talos's CEL expressions are parsed as Python, which has the same operators apart from a few tokens. Only the constructs
+that distinguish disks are evaluated: comparisons, sizes, symlink lists, string prefixes and suffixes, and boolean
+combinations of them. Everything else is unknown.
 """
 
 import ast
@@ -13,9 +13,9 @@ from typing import Any
 
 from talos_stacks.machinery.cel.lexer import ReadError, tokens
 
-_PYTHON = {"&&": "and", "||": "or", "!": "~", "true": "True", "false": "False"}
-"""Words that are others in Python; `~` binds as `!` does."""
-_COMPUTED: Mapping[type[ast.AST], Callable[[Any, Any], Any]] = {
+_PYTHON_TOKENS = {"&&": "and", "||": "or", "!": "~", "true": "True", "false": "False"}
+"""The Python equivalents of CEL tokens. ``~`` has the same precedence as ``!``."""
+_OPERATORS: Mapping[type[ast.AST], Callable[[Any, Any], Any]] = {
     ast.Eq: operator.eq,
     ast.NotEq: operator.ne,
     ast.Lt: operator.lt,
@@ -40,33 +40,35 @@ IDENTIFYING = ("serial", "wwid", "uuid", "bus_path")
 _NO_DISK = "\0"
 """A serial number that no disk has."""
 Disk = Mapping[str, Any]
-"""Attributes by name, with `system_disk` among them; `symlinks` are those that are known, there may be more."""
+"""Disk attributes by name, including ``system_disk``. ``symlinks`` holds the known links, and there may be more."""
 
 
 def holds(expression: str, disk: Disk) -> bool | None:
-    """Whether a disk fits; None where that cannot be told."""
-    tree = _tree(expression)
+    """Return whether a disk matches, or None if that is unknown."""
+    tree = _parse(expression)
     try:
-        value = _value(tree, disk) if tree else None
+        value = _evaluate(tree, disk) if tree else None
     except (TypeError, RecursionError):
         return None
     return value if isinstance(value, bool) else None
 
 
 def fits(expression: str, disk: Disk) -> bool:
-    """Whether a disk surely fits, or is the one that an expression names, whatever else it asks of it."""
-    value, asked = holds(expression, disk), meant(expression)
-    named = any(asked.get(key) is not None and asked.get(key) == disk.get(key) for key in (*IDENTIFYING, "symlinks"))
-    return bool(value) or (value is None and named)
+    """Return whether a disk certainly matches, or is the disk that the expression identifies."""
+    value, required = holds(expression, disk), meant(expression)
+    is_identified = any(
+        required.get(key) is not None and required.get(key) == disk.get(key) for key in (*IDENTIFYING, "symlinks")
+    )
+    return bool(value) or (value is None and is_identified)
 
 
-def names_one(expression: str) -> bool:
-    """Whether only a disk with a certain serial number, id, port or link fits."""
+def is_unique_selector(expression: str) -> bool:
+    """Return whether the expression requires a specific serial number, ID, bus path or symlink."""
     return holds(expression, {**dict.fromkeys(IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
 
 
 def mentions(expression: str, name: str) -> bool:
-    """Whether an expression has a name."""
+    """Return whether an expression uses an identifier."""
     try:
         return ("name", name) in tokens(expression)
     except ReadError:
@@ -74,29 +76,31 @@ def mentions(expression: str, name: str) -> bool:
 
 
 def meant(expression: str) -> Disk:
-    """The attributes that an expression asks to be a certain text: what is known of the disk it is written for."""
-    found: dict[str, Any] = {}
-    for node in ast.walk(_tree(expression) or ast.Constant(None)):
+    """Return the attributes that an expression compares with a string, which describe its intended disk."""
+    attributes: dict[str, Any] = {}
+    for node in ast.walk(_parse(expression) or ast.Constant(None)):
         match node:
             case ast.Compare(ast.Attribute(ast.Name("disk"), name), [ast.Eq()], [ast.Constant(str(text))]):
-                found.setdefault(name, text)
+                attributes.setdefault(name, text)
             case ast.Compare(ast.Constant(str(text)), [ast.In()], [ast.Attribute(ast.Name("disk"), "symlinks")]):
-                found.setdefault("symlinks", (text,))
-    return found
+                attributes.setdefault("symlinks", (text,))
+    return attributes
 
 
 @lru_cache(maxsize=256)
-def _tree(expression: str) -> ast.expr | None:
-    """An expression as Python reads it; None for what it cannot read."""
+def _parse(expression: str) -> ast.expr | None:
+    """Parse an expression as Python. Return None if it cannot be parsed."""
     try:
-        words = [_PYTHON.get(text, text.rstrip("uU") if kind == "uint" else text) for kind, text in tokens(expression)]
+        words = [
+            _PYTHON_TOKENS.get(text, text.rstrip("uU") if kind == "uint" else text) for kind, text in tokens(expression)
+        ]
         return ast.parse(" ".join(words), mode="eval").body
     except (ReadError, SyntaxError, ValueError, RecursionError, MemoryError):
         return None
 
 
-def _value(node: ast.expr, disk: Disk) -> Any:
-    """The value of a part of an expression; None for one that is not known."""
+def _evaluate(node: ast.expr, disk: Disk) -> Any:
+    """Evaluate a subexpression. Return None if its value is unknown."""
     match node:
         case ast.Constant(bool() | int() | float() | str() as value):
             return value
@@ -105,34 +109,34 @@ def _value(node: ast.expr, disk: Disk) -> Any:
         case ast.Attribute(ast.Name("disk"), name):
             return disk.get(name)
         case ast.List(items):
-            values = [_value(item, disk) for item in items]
+            values = [_evaluate(item, disk) for item in items]
             return None if None in values else tuple(values)
         case ast.UnaryOp(ast.Invert(), operand):
-            value = _value(operand, disk)
+            value = _evaluate(operand, disk)
             return None if value is None else not value
         case ast.BoolOp(op, parts):
-            return _decided(isinstance(op, ast.Or), [_value(part, disk) for part in parts])
+            return _short_circuit(isinstance(op, ast.Or), [_evaluate(part, disk) for part in parts])
         case ast.Compare(left, [op], [right]) | ast.BinOp(left, op, right):
-            return _computed(op, _value(left, disk), _value(right, disk))
-        case ast.Call(ast.Attribute(of, name), [argument]) if name in _METHODS:
-            text, part = _value(of, disk), _value(argument, disk)
+            return _apply_operator(op, _evaluate(left, disk), _evaluate(right, disk))
+        case ast.Call(ast.Attribute(receiver, name), [argument]) if name in _METHODS:
+            text, part = _evaluate(receiver, disk), _evaluate(argument, disk)
             return _METHODS[name](text, part) if isinstance(text, str) and isinstance(part, str) else None
     return None
 
 
-def _decided(decides: bool, values: list[Any]) -> bool | None:
-    """What `||` (True decides) or `&&` (False does) makes of values."""
-    if any(value is decides for value in values):
-        return decides
-    return None if None in values else not decides
+def _short_circuit(decisive: bool, values: list[Any]) -> bool | None:
+    """Combine three-valued operands. ``decisive`` is True for ``||`` and False for ``&&``."""
+    if any(value is decisive for value in values):
+        return decisive
+    return None if None in values else not decisive
 
 
-def _computed(sign: ast.AST, left: Any, right: Any) -> Any:
+def _apply_operator(sign: ast.AST, left: Any, right: Any) -> Any:
     if left is None or right is None:
         return None
     if isinstance(sign, ast.operator) and not (isinstance(left, int | float) and isinstance(right, int | float)):
         return None
     if isinstance(sign, ast.In):
         return True if left in right else None if right else False
-    compute = _COMPUTED.get(type(sign))
+    compute = _OPERATORS.get(type(sign))
     return compute(left, right) if compute else None

@@ -1,4 +1,4 @@
-"""The values of a patch beside what Talos takes them for."""
+"""Pair the values in a patch with their types in the Talos config schema."""
 
 from collections.abc import Iterator, Sequence
 from copy import copy
@@ -10,62 +10,62 @@ from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNod
 
 
 def struct_of(document: Document) -> Struct | None:
-    """The structure of a document; None for one that is no mapping or of a kind that nobody knows."""
+    """Return a document's schema, or None if it is not a mapping or its kind is unknown."""
     if not document.is_mapping:
         return None
     return V1ALPHA1 if document.is_main else DOCUMENTS.get(document.kind)
 
 
 def typed(document: Document) -> Iterator[tuple[Entry, Type, Field | None]]:
-    """Every value of a document that Talos has a type for, with the field that holds it, in the order of the text."""
+    """Yield every value that has a Talos type, with that type and its field, in document order."""
     struct = struct_of(document)
     if struct is not None:
-        yield from _typed(document.root, struct, None)
+        yield from _walk(document.root, struct, None)
 
 
-def _typed(entry: Entry, kind: Type, field: Field | None) -> Iterator[tuple[Entry, Type, Field | None]]:
+def _walk(entry: Entry, kind: Type, field: Field | None) -> Iterator[tuple[Entry, Type, Field | None]]:
     yield entry, kind, field
     for child in (*entry.keys, *entry.items):
-        below, holder = _below(kind, child, field)
-        if below is not None:
-            yield from _typed(child, below, holder)
+        child_type, child_field = _child_type(kind, child, field)
+        if child_type is not None:
+            yield from _walk(child, child_type, child_field)
 
 
-def _below(kind: Type, child: Entry, field: Field | None) -> tuple[Type | None, Field | None]:
+def _child_type(kind: Type, child: Entry, field: Field | None) -> tuple[Type | None, Field | None]:
     key = child.path[-1]
     if isinstance(kind, Struct):
-        found = kind.by_name.get(str(key))
-        return (found.type, found) if found else (None, None)
+        member = kind.by_name.get(str(key))
+        return (member.type, member) if member else (None, None)
     if isinstance(kind, ListOf) and isinstance(key, int):
         return kind.item, field
     if isinstance(kind, MapOf) and isinstance(key, str) and key != PATCH:
         return kind.item, field
     if isinstance(kind, Anything):
         return kind, field
-    # A list as the value of an argument.
+    # An argument may have a list of values.
     return (kind, field) if isinstance(kind, Scalar) and isinstance(key, int) else (None, None)
 
 
 def without_deletions(node: Node) -> Node | None:
-    """A node without what it deletes, the maps and lists that are empty then included; None if nothing is left."""
+    """Return a node without its deletions and any collections they leave empty, or None if nothing remains."""
     if isinstance(node, MappingNode):
-        # Where there is nothing but `$patch` with another word, another check says so.
+        # The patch-word check reports a map that has only a $patch key with another value.
         if any(_is_delete(key, value) for key, value in node.value) or _keys(node) == [PATCH]:
             return None
-        pairs = [(key, kept) for key, value in node.value if (kept := without_deletions(value)) is not None]
+        pairs = [(key, child) for key, value in node.value if (child := without_deletions(value)) is not None]
         return _copy(node, pairs)
     if isinstance(node, SequenceNode):
-        return _copy(node, [kept for item in node.value if (kept := without_deletions(item)) is not None])
+        return _copy(node, [child for item in node.value if (child := without_deletions(item)) is not None])
     return node
 
 
-def without_marks(node: Node) -> Node:
-    """A node without any `$patch`, and with null where there was nothing else."""
+def without_directives(node: Node) -> Node:
+    """Return a node without its ``$patch`` keys. A map that had no other keys becomes null."""
     if isinstance(node, MappingNode):
-        pairs = [(key, without_marks(value)) for key, value in node.value if getattr(key, "value", "") != PATCH]
+        pairs = [(key, without_directives(value)) for key, value in node.value if getattr(key, "value", "") != PATCH]
         return _copy(node, pairs) or ScalarNode(PLAIN, "null", node.start_mark, node.end_mark)
     if isinstance(node, SequenceNode):
-        return _copy(node, [without_marks(item) for item in node.value]) or node
+        return _copy(node, [without_directives(item) for item in node.value]) or node
     return node
 
 
@@ -74,9 +74,9 @@ def _copy(node: Node, children: Sequence[object]) -> Node | None:
         return node
     if node.value and not children:
         return None
-    found = copy(node)
-    found.value = list(children)
-    return found
+    result = copy(node)
+    result.value = list(children)
+    return result
 
 
 def _keys(node: MappingNode) -> list[str]:

@@ -1,11 +1,11 @@
-"""Values that Talos's reader takes for something else than what is written."""
+"""Check for YAML values that Talos interprets differently from how they look."""
 
 import re
 from collections.abc import Iterator
 from functools import lru_cache
 
 from talos_stacks.findings import Finding, written
-from talos_stacks.machineconfig.checks.node_patches import Subject
+from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.typed import typed
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machinery.structure import Anything, Scalar, Type
@@ -18,26 +18,28 @@ _NULLS = frozenset(("~", "null", "Null", "NULL"))
 _NUMBERS = frozenset(("int", "int32", "uint", "uint8", "uint16", "uint32", "uint64", "ports"))
 
 
-def means_what_is_written(subject: Subject) -> Iterator[Finding]:
-    """Talos reads a number with a leading zero as octal, drops trailing zeros and adds a time to a date; text stays."""
-    for part in subject.parts:
-        for entry, meant in _read_differently(part.patch.text, part.index):
-            message = f"{written(entry.path)}: Talos reads {part.shown(entry)} as {meant}"
-            yield subject.finding(part, entry, message, f'write {meant}, or "{part.shown(entry)}" if it is text')
+def check_misread_values(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a value that Talos silently changes: leading zeros mean octal, trailing zeros drop, dates gain a time."""
+    for part in node_patches.parts:
+        for entry, decoded in _changed_values(part.patch.text, part.index):
+            message = f"{written(entry.path)}: Talos reads {part.shown(entry)} as {decoded}"
+            yield node_patches.finding(part, entry, message, f'use {decoded}, or "{part.shown(entry)}" for a string')
 
 
-def deletes_by_patch_and_not_by_null(subject: Subject) -> Iterator[Finding]:
-    """A null changes nothing: Talos's merge ignores it, where other tools would delete."""
-    for part in subject.parts:
+def check_null_values(node_patches: NodePatches) -> Iterator[Finding]:
+    """Reject a null value, because Talos's merge ignores it where other tools would delete the key."""
+    for part in node_patches.parts:
         for entry in _nulls(part.patch.text, part.index):
-            message = f"{written(entry.path)}: {entry.text} changes nothing and deletes nothing"
-            yield subject.finding(part, entry, message, "write {$patch: delete} to delete it, or leave it out")
+            message = f"{written(entry.path)}: {entry.text} has no effect and does not delete the key"
+            yield node_patches.finding(
+                part, entry, message, "use {$patch: delete} to delete the key, or remove the line"
+            )
 
 
 @lru_cache(maxsize=8192)
-def _read_differently(text: str, index: int) -> tuple[tuple[Entry, str], ...]:
-    found = ((entry, _meant(entry, kind)) for entry, kind, _ in typed(parse(text)[index]))
-    return tuple((entry, meant) for entry, meant in found if meant)
+def _changed_values(text: str, index: int) -> tuple[tuple[Entry, str], ...]:
+    values = ((entry, _decoded_value(entry, kind)) for entry, kind, _ in typed(parse(text)[index]))
+    return tuple((entry, decoded) for entry, decoded in values if decoded)
 
 
 @lru_cache(maxsize=8192)
@@ -46,7 +48,7 @@ def _nulls(text: str, index: int) -> tuple[Entry, ...]:
     return tuple(entry for entry, kind, _ in values if not isinstance(kind, Anything) and _plain(entry) in _NULLS)
 
 
-def _meant(entry: Entry, kind: Type) -> str:
+def _decoded_value(entry: Entry, kind: Type) -> str:
     text = _plain(entry)
     if isinstance(kind, Scalar) and kind.name not in _NUMBERS:
         return ""
@@ -63,5 +65,5 @@ def _meant(entry: Entry, kind: Type) -> str:
 
 
 def _plain(entry: Entry) -> str:
-    """A scalar without quotes and tag; empty for anything else."""
+    """Return the text of an unquoted, untagged scalar, or "" for any other node."""
     return str(entry.node.value) if isinstance(entry.node, ScalarNode) and entry.node.tag == PLAIN else ""

@@ -1,4 +1,4 @@
-"""Findings that a stack file waives, by check and node, with a reason; and waivers that waive nothing."""
+"""Apply the stack file's waivers to findings, and report waivers that are invalid or unused."""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -7,27 +7,27 @@ from talos_stacks.topology import Topology, Waiver
 
 
 def waived(topology: Topology, finding: Finding) -> bool:
-    """Whether the stack file waives a finding. One that no check says is a fault, and nobody can waive it."""
+    """Return whether the stack file waives a finding. A finding without a check id cannot be waived."""
     return any(_covers(waiver, finding) for waiver in topology.waivers)
 
 
-def waiver_faults(
-    topology: Topology, findings: Iterable[Finding], checks: Collection[str], *, sure: Collection[str]
+def check_waivers(
+    topology: Topology, findings: Iterable[Finding], checks: Collection[str], *, completed: Collection[str]
 ) -> Iterator[Finding]:
-    """A waiver of a check that there is not, and, of the checks that could look at everything, one that was not needed.
+    """Report waivers for unknown checks, and waivers that match no finding.
 
-    `sure` are those checks.
+    A waiver counts as unused only if its check is in ``completed``, meaning that it ran on every node.
     """
     findings = tuple(findings)
     for index, waiver in enumerate(topology.waivers):
         path = ("waivers", index, "check")
         if waiver.check not in checks:
-            near = nearest(waiver.check, checks)
-            cure = f"write {near}" if near else "write the word in brackets at the end of a finding"
-            yield Finding.at(path, waiver.check, "is not the id of a check", cure)
-        elif waiver.check in sure and not any(_covers(waiver, finding) for finding in findings):
-            where = f" of {waiver.node}" if waiver.node else ""
-            yield Finding.at(path, waiver.check, f"waives no finding{where}", "take the waiver out")
+            suggestion = nearest(waiver.check, checks)
+            cure = f'did you mean "{suggestion}"?' if suggestion else "use the id in brackets at the end of the finding"
+            yield Finding.at(path, waiver.check, "is not a known check id", cure)
+        elif waiver.check in completed and not any(_covers(waiver, finding) for finding in findings):
+            scope = f" for {waiver.node}" if waiver.node else ""
+            yield Finding.at(path, waiver.check, f"matches no finding{scope}", "remove the waiver")
 
 
 def _covers(waiver: Waiver, finding: Finding) -> bool:
