@@ -1,5 +1,17 @@
-"""The Pulumi program: a foundation, a cluster, or both, as the stack file describes them."""
+"""The Pulumi program: deploy the foundation, the cluster or both, as the stack file describes them."""
+
+import pulumi
 
 import talos_stacks
 
-talos_stacks.program()
+talos_stacks.tune_process()
+stack = talos_stacks.load_stack()
+
+if stack.foundation:
+    foundation = talos_stacks.Foundation(stack.foundation.name, stack.foundation)
+    pulumi.export("foundation", foundation.outputs)
+
+if stack.cluster:
+    cluster = talos_stacks.Cluster(stack.cluster.name, stack.cluster)
+    for name, value in cluster.outputs.items():
+        pulumi.export(name, value)

@@ -1,11 +1,18 @@
-"""The Pulumi program: the only code that registers resources.
+"""Pulumi components: the only code that registers resources.
+
+``exports`` lists the public API. Start reading at ``cluster``, which creates all other components.
 
 The package is imported as ``talos_stacks.components``, so its modules import each other relatively.
 """
 
+from typing import TYPE_CHECKING
+
 from talos_stacks.deprecated import forward
+
+if TYPE_CHECKING:
+    from .exports import *  # noqa: F403
 
 if __name__ == "components":
     forward(__name__)  # otherwise a checkout would load every class twice
 else:
-    from .program import main as run_program
+    from . import program as program

@@ -13,11 +13,11 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from grpclib.const import Cardinality, Handler
 from grpclib.exceptions import GRPCError
 from grpclib.server import Server, Stream
-from talos_stacks.clients.talos.gen.machine_pb2 import Bootstrap, BootstrapRequest, BootstrapResponse
 
 from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, NotReady, TalosError, etcd, tls
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.gen.machine_pb2 import Bootstrap, BootstrapRequest, BootstrapResponse
 from talos_stacks.clients.talos.polling import Patience, joined, until_met
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.machinery import KeyPair

@@ -1,43 +1,74 @@
-"""The schematics that the machines of a cluster boot and install."""
+"""The BootImages component, which registers schematics with the Image Factory."""
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from functools import partial
+from typing import Self
 
 import pulumi
 import pulumiverse_talos as talos
 from pulumiverse_talos import imagefactory
 
+from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig import Schematic
+from talos_stacks.topology import IMAGE_FACTORY
+
+from .cluster_args import TopologyInput, load_topology
+from .providers import talos_provider
+
+
+@dataclass(frozen=True)
+class BootImagesArgs:
+    """The arguments of ``BootImages``."""
+
+    schematics: Iterable[Schematic]
+    """The schematics to register. Duplicates are registered once."""
+    image_factory: str = IMAGE_FACTORY
+    """The URL of the Image Factory. A Talos provider in the resource options takes precedence."""
+
+    @classmethod
+    def from_topology(cls, topology: TopologyInput) -> Self:
+        """Validate a topology and take the schematics of its nodes."""
+        validated = load_topology(topology)
+        return cls([Schematic.of(validated.image_of(node)) for node in validated.nodes], validated.image_factory)
 
 
 class BootImages(pulumi.ComponentResource):
-    """Owns the schematics at the Image Factory. Refuses a factory that gives one another id than was computed.
+    """The schematics of the boot and installer images, registered with the Image Factory.
 
-    Ids are computed from the topology, so preview shows every URL and installer image; the answer of the factory is
-    compared with them on each run.
+    Schematic IDs are computed locally, so that a preview shows every image URL. Each run fails if the Image Factory
+    returns a different ID.
     """
 
     registered: Mapping[str, pulumi.Output[str]]
-    """The factory's id of each schematic, by the computed id: what uses an image depends on it."""
+    """The registered ID of each schematic, keyed by the computed ID. Resources that use an image depend on it."""
 
-    def __init__(self, schematics: Iterable[Schematic], provider: talos.Provider, opts: pulumi.ResourceOptions) -> None:
-        """Register every schematic once, though several nodes use it."""
-        super().__init__("talos-stacks:index:BootImages", "boot-images", None, opts)
-        options = pulumi.ResourceOptions(parent=self, provider=provider)
+    def _init_from_schematics(
+        self, schematics: Iterable[Schematic], provider: talos.Provider, opts: pulumi.ResourceOptions
+    ) -> None:
+        options = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(provider=provider))
+        BootImages.__init__(self, "boot-images", BootImagesArgs(schematics), options)
+
+    @legacy_signature(_init_from_schematics)
+    def __init__(self, name: str, args: BootImagesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
+        super().__init__("talos-stacks:index:BootImages", name, None, opts)
+        options = pulumi.ResourceOptions(parent=self, provider=talos_provider(name, args.image_factory, self))
+        # A URN does not include the parent's name. Only the cluster's component has no prefix, to keep its URNs.
+        prefix = "" if name == "boot-images" else f"{name}-"
         self.registered = {
-            id_: imagefactory.Schematic(f"schematic-{id_[:8]}", schematic=schematic.yaml, opts=options).id.apply(
-                partial(confirmed, id_)
-            )
-            for id_, schematic in {each.id: each for each in schematics}.items()
+            id_: imagefactory.Schematic(
+                f"{prefix}schematic-{id_[:8]}", schematic=schematic.yaml, opts=options
+            ).id.apply(partial(confirmed, id_))
+            for id_, schematic in {schematic.id: schematic for schematic in args.schematics}.items()
         }
         self.register_outputs({"schematics": list(self.registered.values())})
 
 
 def confirmed(computed: str, answer: str) -> str:
-    """Return the id that the Image Factory answered; raise RunError where it is another than was computed."""
+    """Return the schematic ID from the Image Factory. Raise ``pulumi.RunError`` if it differs from the computed ID."""
     if answer != computed:
         raise pulumi.RunError(
-            f"schematic {computed}: the Image Factory answered {answer}; the installer images in the machine"
-            " configurations would not exist there: check `imageFactory` in the stack file and its version"
+            f"schematic {computed}: the Image Factory returned the ID {answer}, so it does not serve the installer"
+            " images in the machine configs; check `imageFactory` in the stack file and the Image Factory's version"
         )
     return answer

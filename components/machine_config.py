@@ -1,23 +1,51 @@
-"""The machine configuration of one node."""
+"""The MachineConfig component, which generates the machine config of one node."""
 
 from collections.abc import Sequence
-from typing import Any
+from dataclasses import dataclass
+from typing import Any, Self
 
 import pulumi
 
+from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig.generation import arguments
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.topology import Node, Topology
 
+from .cluster_args import TopologyInput, to_mapping
+from .plan import default_config, render_patches
+
+
+@dataclass(frozen=True)
+class MachineConfigArgs:
+    """The arguments of ``MachineConfig``. Use ``for_nodes`` to build them."""
+
+    topology: Topology
+    node: Node
+    bundle: pulumi.Output[Bundle]
+    """The ``bundle`` of ``MachineSecrets``."""
+    patches: pulumi.Input[Sequence[Patch]]
+    """The node's rendered patches with their secret values, in the order in which they apply."""
+
+    @classmethod
+    def for_nodes(
+        cls, topology: TopologyInput, bundle: pulumi.Output[Bundle], config: pulumi.Config | None = None
+    ) -> dict[str, Self]:
+        """Validate a topology, render and check its patches, and return the arguments by node name.
+
+        ``config`` holds the secrets that patches use; its default is that of ``ClusterArgs``.
+        """
+        plan = render_patches(to_mapping(topology), config or default_config())
+        return {node.name: cls(plan.topology, node, bundle, plan.filled_patches(node)) for node in plan.topology.nodes}
+
 
 class MachineConfig(pulumi.ComponentResource):
-    """Owns no resource: makes the base configuration and merges the node's patches (docs/adr/0055)."""
+    """A node's base config with its patches applied. This component has no child resources (docs/adr/0055)."""
 
     text: pulumi.Output[str]
-    """The final configuration, a secret as a whole, as the bundle is."""
+    """The final machine config, as a secret. It is unknown in a preview until the machine secrets exist."""
 
-    def __init__(
+    def _init_from_node(
         self,
         topology: Topology,
         node: Node,
@@ -25,15 +53,15 @@ class MachineConfig(pulumi.ComponentResource):
         patches: pulumi.Input[Sequence[Patch]],
         opts: pulumi.ResourceOptions,
     ) -> None:
-        """Make the configuration; unknown in the preview that first makes the secrets.
+        MachineConfig.__init__(self, node.name, MachineConfigArgs(topology, node, bundle, patches), opts)
 
-        ``bundle`` is a secret; ``patches`` have the values of their secrets, in the order in which they apply.
-        """
-        super().__init__("talos-stacks:index:MachineConfig", node.name, None, opts)
+    @legacy_signature(_init_from_node)
+    def __init__(self, name: str, args: MachineConfigArgs, opts: pulumi.ResourceOptions | None = None) -> None:
+        super().__init__("talos-stacks:index:MachineConfig", name, None, opts)
 
-        def made(known: Sequence[Any]) -> str:
-            secrets, filled = known
-            return generate_configuration(arguments(topology, node, filled, secrets))
+        def generate(resolved: Sequence[Any]) -> str:
+            bundle, patches = resolved
+            return generate_configuration(arguments(args.topology, args.node, patches, bundle))
 
-        # No outputs are registered, as there are none (docs/adr/0008).
-        self.text = pulumi.Output.all(bundle, patches).apply(made)
+        # register_outputs is skipped, because it costs a state write per node (docs/adr/0008).
+        self.text = pulumi.Output.all(args.bundle, args.patches).apply(generate)

@@ -16,12 +16,15 @@ from talos_stacks.machineconfig.orphaned_patches import strays
 from talos_stacks.machineconfig.placeholder import filled
 from talos_stacks.migration.kubeadm.preflight_inputs import differences, not_carried, preflight_faults
 from talos_stacks.migration.secrets_source import STORED, TOKEN, SecretsSource, secrets_source
-from talos_stacks.topology import Node
+from talos_stacks.project import PROJECT as NAMESPACE
+from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 
 from .changes.analysis import Edits
 from .changes.firewall_lockout import locked_out
 from .nodes import PLATFORMS
+from .nodes.base import HasProvider
+from .providers import check_lifecycle_plugin, has_provider
 from .state.endpoint_migration import check_proxy, found_by_nobody
 
 PROJECT = Path.cwd()
@@ -56,22 +59,41 @@ class Plan(plan.Plan):
         return pulumi.Output.secret(pulumi.Output.all(**secrets).apply(put_in))
 
 
-def prepare(config: pulumi.Config, beside: Sequence[str] = ()) -> Plan:
-    """Load, check and render; raise one ``pulumi.RunError`` with every fault there is, a line each.
+def default_config() -> pulumi.Config:
+    """Return the ``talos-stacks`` config namespace, or the project's if only that describes a cluster or foundation."""
+    candidates = pulumi.Config(NAMESPACE), pulumi.Config()
+    for config in candidates:
+        values = (pulumi.runtime.get_config(config.full_key(key)) for key in ("cluster", "foundation"))
+        if any(str(value).lstrip().startswith("{") for value in values):
+            return config
+    return candidates[0]
 
-    ``beside`` are those of what else the stack file has.
+
+def prepare(
+    config: pulumi.Config,
+    beside: Sequence[str] = (),
+    *,
+    topology: Mapping[str, object] | None = None,
+    opts: pulumi.ResourceOptions | None = None,
+) -> Plan:
+    """Validate a cluster and render its patches. Log the warnings, or raise one ``pulumi.RunError`` with all errors.
+
+    Args:
+        config: The config namespace with the secrets.
+        beside: Errors from other parts of the stack file, to report together with the cluster's.
+        topology: The topology in stack file form. By default it is read from the config key ``cluster``.
+        opts: The cluster's resource options, which may hold the platform's provider.
     """
-    made, found = _made(config)
-    faults = [*beside, *found]
-    secrets = {key: value for key in (STORED, TOKEN) if (value := config.get(key)) is not None}
-    imported = secrets_source(made.topology, PROJECT, secrets) if made else None
+    made, found = _made(described(config, "cluster") if topology is None else topology)
+    faults = [*beside, *found, *check_lifecycle_plugin()]
+    imported = read_secrets_source(made.topology, config) if made else None
     faults += map(str, imported.faults if imported else ())
     if made is not None:
-        kind = made.topology.platform.kind
-        faults += missing_secrets(config, {**made.secrets, **dict.fromkeys(KINDS[kind].secrets, f"platform {kind}")})
+        platform_secrets, variables = _platform_requirements(made.topology, opts)
+        faults += missing_secrets(config, {**made.secrets, **platform_secrets})
         faults += map(str, (*not_recipients(made.topology.backup), *preflight_faults(made.topology, PROJECT)))
         faults += [*found_by_nobody(made.topology), *check_proxy(made.topology)]
-        faults += contradictions(PLATFORMS[kind]().environment(made.topology), os.environ)
+        faults += contradictions(variables, os.environ)
     if made is None or faults:
         raise refuse(faults)
     of_others = (*strays(made.topology, PROJECT), *locked_out(made.topology), *not_carried(made, PROJECT))
@@ -80,6 +102,34 @@ def prepare(config: pulumi.Config, beside: Sequence[str] = ()) -> Plan:
     if otherwise := differences(made.topology, PROJECT):
         pulumi.log.info(otherwise)
     return Plan(made.topology, made.schematics, made.patches, config, imported)
+
+
+def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
+    """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
+    rendered, errors = _made(topology)
+    errors += missing_secrets(config, rendered.secrets) if rendered else ()
+    if rendered is None or errors:
+        raise refuse(errors)
+    for warning in rendered.warnings:
+        pulumi.log.warn(warning)
+    return Plan(rendered.topology, rendered.schematics, rendered.patches, config, None)
+
+
+def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:
+    """Read the source that ``secrets.importFrom`` names, if any."""
+    secrets = {key: value for key in (STORED, TOKEN) if (value := config.get(key)) is not None}
+    return secrets_source(topology, PROJECT, secrets)
+
+
+def _platform_requirements(
+    topology: Topology, opts: pulumi.ResourceOptions | None
+) -> tuple[Mapping[str, str], Mapping[str, str | None]]:
+    """Return the platform's config secrets, and the environment variables that must not override its provider."""
+    kind = topology.platform.kind
+    module, needed_by = PLATFORMS[kind](), f"platform {kind}"
+    if opts and isinstance(module, HasProvider) and has_provider(opts, module.PROVIDER_PACKAGE):
+        return dict.fromkeys(module.lifecycle_secrets(topology), needed_by), {}
+    return dict.fromkeys(KINDS[kind].secrets, needed_by), module.environment(topology)
 
 
 def accept(edits: Edits, beside: Iterable[Finding]) -> None:
@@ -111,10 +161,10 @@ def contradictions(expected: Mapping[str, str | None], environment: Mapping[str,
     ]
 
 
-def _made(config: pulumi.Config) -> tuple[plan.Plan | None, list[str]]:
+def _made(topology: object) -> tuple[plan.Plan | None, list[str]]:
     """Return the plan, as far as one can be made, and what is wrong with it."""
     try:
-        return make_plan(described(config, "cluster"), patches=PATCHES), []
+        return make_plan(topology, patches=PATCHES), []
     except PlanError as error:
         return error.plan, list(error.lines)
 
@@ -131,9 +181,10 @@ def described(config: pulumi.Config, key: str) -> object:
 
 def missing_secrets(config: pulumi.Config, wanted: Mapping[str, str]) -> list[str]:
     """Return a fault for each secret that the stack does not have; ``wanted`` says who needs which."""
+    prefix = "" if config.name == pulumi.get_project() else f"{config.name}:"
     return [
         f"{config.full_key(key)}: {user} needs this secret; set it with"
-        f" `pulumi config set --secret {key} --stack {pulumi.get_stack()}`"
+        f" `pulumi config set --secret {prefix}{key} --stack {pulumi.get_stack()}`"
         for key, user in sorted(wanted.items())
         if config.get_secret(key) is None
     ]

@@ -1,31 +1,46 @@
-"""Which engine may run the program, what its SDK sends there, and what it can do without."""
+"""Check the Pulumi CLI version, and wrap or patch internals of the pinned Pulumi SDK."""
 
 import os
 import sys
+from collections.abc import Awaitable
 from types import TracebackType
+from typing import TypeVar
 
 import pulumi
-from pulumi.runtime import resource
+from pulumi.runtime import mocks, resource, settings
 from pulumi.runtime.proto.source_pb2 import StackTrace
+from pulumi.runtime.sync_await import _sync_await
 
-REQUIRED = ">=3.274.1"
-"""The oldest tested version. Every cluster registers state migrations, which Pulumi up to 3.259 lacks.
+T = TypeVar("T")
+
+REQUIRED_VERSION = ">=3.274.1"
+"""The oldest tested Pulumi CLI. Every cluster registers state migrations, which versions up to 3.259 lack.
 
 Pulumi.yaml has the same range, but versions from 2025 and earlier ignore that key."""
-VARIABLE = "TALOS_STACKS_DEBUG"
-"""Set to anything, it keeps the debug lines, which ``pulumi up --debug`` then shows, and the stack traces."""
-_create_urn = resource.create_urn
+DEBUG_VARIABLE = "TALOS_STACKS_DEBUG"
+"""Any non-empty value keeps the SDK's stack traces and its debug logs, which ``pulumi up --debug`` shows."""
 
 
-def require_engine() -> None:
-    """Raise RunError under an engine that is older."""
+def require_pulumi_version() -> None:
+    """Raise ``pulumi.RunError`` if the Pulumi CLI is too old."""
+    if isinstance(settings.get_engine(), mocks.MockEngine):  # it has no version check
+        return
     try:
-        pulumi.require_pulumi_version(REQUIRED)
-    except Exception as error:  # the SDK has no class of its own for it
+        pulumi.require_pulumi_version(REQUIRED_VERSION)
+    except Exception as error:  # the SDK raises a plain Exception
         raise pulumi.RunError(
-            f"pulumi {REQUIRED} is needed, as the program uses state migrations; the version check failed: {error};"
-            " update it, or run `.venv/bin/talos-stacks-pulumi` in its place"
+            f"pulumi {REQUIRED_VERSION} is required, because the program uses state migrations; the version check"
+            f" failed: {error}; upgrade pulumi, or run `.venv/bin/talos-stacks-pulumi` instead"
         ) from None
+
+
+def run_blocking(awaitable: Awaitable[T]) -> T:
+    """Wait for a result in synchronous code while the event loop keeps running, as the SDK's ``invoke`` does.
+
+    A component must register its children before its constructor returns. Otherwise ``depends_on=[component]`` misses
+    them, because the SDK expands it to the children that exist at that moment.
+    """
+    return _sync_await(awaitable)
 
 
 def hide_interrupt_traceback() -> None:
@@ -39,34 +54,12 @@ def hide_interrupt_traceback() -> None:
     sys.excepthook = report
 
 
-def leave_out_debug_data() -> None:
-    """Send neither debug lines nor stack traces unless the environment asks.
+def disable_debug_data() -> None:
+    """Stop the SDK from sending debug logs and stack traces, unless ``DEBUG_VARIABLE`` is set.
 
-    There are several lines for each resource, each a call that the program waits for, and the engine drops them.
-    A trace it keeps: twenty paths of this machine for each resource, a quarter of the state.
+    The SDK logs several lines per resource. Each is a blocking call, and the engine discards them. The engine does
+    store the stack traces: twenty local paths per resource, which make up a quarter of the state.
     """
-    if not os.environ.get(VARIABLE):
+    if not os.environ.get(DEBUG_VARIABLE):
         pulumi.log.debug = lambda *_, **__: None
         resource._get_stack_trace = StackTrace
-
-
-def make_urns_at_once() -> None:
-    """Let the SDK put URNs together from texts.
-
-    It makes one for each resource from outputs, which is an eighth of the program's time, and looks at it only where
-    there is no engine. Those of aliases are made in the same way.
-    """
-    resource.create_urn = _urn
-
-
-def _urn(
-    name: pulumi.Input[str],
-    type_: pulumi.Input[str],
-    parent: pulumi.Resource | pulumi.Input[str] | None = None,
-    project: str | None = None,
-    stack: str | None = None,
-) -> pulumi.Output[str]:
-    """Return what the SDK does; without outputs in between where all is known."""
-    if isinstance(name, str) and isinstance(type_, str) and isinstance(parent, str):
-        return pulumi.Output.from_input(f"{parent.rpartition('::')[0]}${type_}::{name}")
-    return _create_urn(name, type_, parent, project, stack)

@@ -1,57 +1,72 @@
-"""What a stack file describes: a foundation, a cluster, or both."""
+"""Load and deploy what a stack file describes: a foundation, a cluster, or both."""
 
 import os
+from dataclasses import dataclass
 from types import ModuleType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pulumi
 
-from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
+from talos_stacks.topology.state_check import ONLY_STATE
 
-from .cluster import Cluster
-from .nodes.base import Ground
-from .plan import Plan, described, prepare, refuse
+from .cluster import Cluster, state_check_result
+from .cluster_args import ClusterArgs
+from .plan import default_config, described, refuse
+from .providers import check_lifecycle_plugin
+from .sdk_patches import require_pulumi_version, run_blocking
+
+if TYPE_CHECKING:
+    from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
 
 
-async def assemble(config: pulumi.Config) -> dict[str, Any]:
-    """Make what is there, and return the outputs of the stack. What is absent makes nothing."""
+@dataclass(frozen=True)
+class StackConfig:
+    """The validated parts of a stack file. A part that must not be deployed is None."""
+
+    foundation: "FoundationSettings | None"
+    """The arguments of ``Foundation``. Create that component first: a cluster that names this stack then uses it."""
+    cluster: ClusterArgs | None
+    """The arguments of ``Cluster``."""
+
+
+def load_stack(config: pulumi.Config | None = None) -> StackConfig:
+    """Validate the config keys ``foundation`` and ``cluster`` together, before any resource is registered.
+
+    Raises one ``pulumi.RunError`` with all errors.
+    """
+    config = config or default_config()
     has_foundation, has_cluster = (described(config, key) is not None for key in ("foundation", "cluster"))
-    wanted, faults = _foundations().settings_in(config) if has_foundation else (None, [])
-    plan = prepare(config, faults) if has_cluster or not has_foundation else None
-    if faults:
-        raise refuse(faults)
+    foundation, errors = _foundation_module().settings_in(config) if has_foundation else (None, [])
+    cluster = ClusterArgs.from_config(config) if has_cluster or not has_foundation else None
+    if cluster is None:
+        require_pulumi_version()
+        if errors := [*errors, *check_lifecycle_plugin()]:
+            raise refuse(errors)
+        if os.environ.get(ONLY_STATE):
+            raise state_check_result([])
+        return StackConfig(foundation, None)
+    topology = cluster.validate(other_errors=errors).topology
     if os.environ.get(ONLY_STATE):
-        raise await _check_state(plan)
-    stands_on = plan.topology.platform.stands_on if plan else None
-    told = await _foundations().look_at(plan.topology, wanted) if plan and stands_on else None
+        return StackConfig(None, cluster)  # a state check must not update the foundation
+    if topology.platform.stands_on == pulumi.get_stack():
+        run_blocking(_foundation_module().look_at(topology, foundation))
+    return StackConfig(foundation, cluster)
+
+
+async def assemble(config: pulumi.Config | None = None) -> dict[str, Any]:
+    """Register the foundation and the cluster of the stack file, and return the stack outputs."""
+    stack = load_stack(config)
     outputs: dict[str, Any] = {}
-    ground = Ground(told.network.id, told.gateway and told.gateway.id) if told and told.network else None
-    if wanted:
-        foundation = _foundations().Foundation(wanted.name, wanted)
+    if stack.foundation:
+        foundation = _foundation_module().Foundation(stack.foundation.name, stack.foundation, config=config)
         outputs["foundation"] = foundation.outputs
-        ground = ground or (foundation.ground if stands_on else None)
-    return outputs | (await _cluster(plan, ground) if plan else {})
+    if stack.cluster:
+        outputs |= Cluster(stack.cluster.name, stack.cluster).outputs
+    return outputs
 
 
-async def _check_state(plan: Plan | None) -> pulumi.RunError:
-    """Run the state migrations and nothing else. Return the error that ends the run with the result."""
-    changes = await Cluster(plan, None).unplannable_changes() if plan else []
-    return pulumi.RunError(RESULT_PREFIX + " and ".join(changes) if changes else "no state migration is due")
-
-
-async def _cluster(plan: Plan, ground: Ground | None) -> dict[str, Any]:
-    cluster = Cluster(plan, ground)
-    await cluster.bring_up()
-    return {
-        "endpoint": plan.topology.endpoint.url,
-        "nodes": cluster.nodes,
-        "kubeconfig": cluster.kubeconfig,
-        "talosconfig": cluster.talosconfig,
-    }
-
-
-def _foundations() -> ModuleType:
-    """Import what makes them when it is asked for: the SDK of a platform is large."""
+def _foundation_module() -> ModuleType:
+    """Import the package on demand, because the Scaleway SDK is large."""
     from . import foundation
 
     return foundation

@@ -1,21 +1,48 @@
 """Build and operate Talos Linux Kubernetes clusters with Pulumi.
 
+Any Pulumi program can declare a cluster::
+
+    from talos_stacks import Cluster, ClusterArgs
+
+    cluster = Cluster("main", ClusterArgs.from_config())
+
+The components and their argument types are listed in ``components/exports.py``. They load on first use, so that the
+commands start without the Pulumi SDK.
+
 Existing projects call the functions below. Never add a submodule with one of their names: importing it would replace
 the function.
 """
 
 import runpy
+from typing import TYPE_CHECKING
 
 from talos_stacks import deprecated
+from talos_stacks.lazy import lazy_exports
+
+if TYPE_CHECKING:
+    from talos_stacks.components import *  # noqa: F403
+else:
+    __getattr__ = lazy_exports(__name__, f"{__name__}.components.exports")
 
 deprecated.install()
 
 
 def program() -> None:
-    """Run the Pulumi program for the current stack."""
-    from talos_stacks.components import run_program
+    """Run the standard Pulumi program: deploy what the stack file describes, and export the outputs."""
+    from talos_stacks.components import program
 
-    run_program()
+    program.main()
+
+
+def tune_process() -> None:
+    """Speed up a Pulumi program that declares a large cluster. Call it before using any component.
+
+    This changes the whole process: the garbage collector runs less often, Ctrl-C prints no traceback, and the SDK sends
+    no debug logs or stack traces unless ``TALOS_STACKS_DEBUG`` is set.
+    """
+    from talos_stacks.components import program
+
+    program.tune_process()
 
 
 def command() -> None:

@@ -14,7 +14,8 @@ from talos_stacks.topology.platforms.scaleway import foundation
 from ..nodes.base import Ground
 from ..nodes.scaleway.network import Network, private_network, public_gateway, way_out
 from ..nodes.scaleway.provider import Keys, Place, provider
-from ..plan import refuse
+from ..plan import default_config, refuse
+from ..registry import current_program
 from ..resources.node import PACKAGE
 from .database import Database, DatabaseArgs
 
@@ -42,16 +43,24 @@ class Foundation(pulumi.ComponentResource):
     ground: Ground | None = None
     """What a cluster stands on, where there is a private network."""
 
-    def __init__(self, name: str, wanted: foundation.Foundation, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Make what is wanted."""
+    def __init__(
+        self,
+        name: str,
+        wanted: foundation.Foundation,
+        opts: pulumi.ResourceOptions | None = None,
+        *,
+        config: pulumi.Config | None = None,
+    ) -> None:
+        """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
         super().__init__("talos-stacks:scaleway:Foundation", name, None, opts)
         self._wanted, self._place = wanted, Place(wanted.project, wanted.region, wanted.zone)
-        own = pulumi.ResourceOptions(parent=self)
-        self._keys = Keys("keys", self._place, own)
-        self._child = pulumi.ResourceOptions(parent=self, provider=provider(name, self._place, own))
+        config = config or default_config()
+        self._keys = Keys("keys", self._place, config, pulumi.ResourceOptions(parent=self))
+        self._child = pulumi.ResourceOptions(parent=self, provider=provider(name, self._place, config, self))
         self._kept = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(protect=True))
         told = {"project": wanted.project, "region": wanted.region} | self._inside() | self._beside()
         self.outputs = pulumi.Output.all(**told).apply(partial(_checked, wanted))
+        current_program().foundation = wanted, self.ground
         self.register_outputs({})
 
     def _inside(self) -> dict[str, Any]:

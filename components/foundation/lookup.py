@@ -16,8 +16,10 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
     read_outputs,
 )
 
+from ..nodes.base import Ground
 from ..nodes.scaleway.provider import Place, shell
 from ..plan import contradictions, described, missing_secrets, refuse
+from ..registry import current_program
 
 
 def settings_in(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:
@@ -47,6 +49,15 @@ async def look_at(topology: Topology, own: Foundation | None) -> Outputs | None:
     if found := list(misplaced(topology, ground)):
         raise refuse(map(str, found))
     return told
+
+
+async def find_network(topology: Topology) -> Ground | None:
+    """Return the network of the foundation that a cluster names: another stack's, or the one this program created."""
+    settings, network = current_program().foundation or (None, None)
+    outputs = await look_at(topology, settings)
+    if outputs and outputs.network:
+        return Ground(outputs.network.id, outputs.gateway and outputs.gateway.id)
+    return network
 
 
 async def _told_by(stack: str) -> Outputs:

@@ -1,6 +1,6 @@
 """What every platform module offers, so that the assembly needs no branch."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, runtime_checkable
 
@@ -30,6 +30,7 @@ class PlatformArgs:
     topology: Topology
     schematics: Mapping[str, str]
     registered: Mapping[str, pulumi.Output[str]]
+    config: pulumi.Config
     state: Sequence[Mapping[str, Any]] = ()
     ground: Ground | None = None
 
@@ -122,13 +123,25 @@ class PlatformModule(Protocol):
 
 
 @runtime_checkable
+class HasProvider(Protocol):
+    """A platform module that creates machines with a Pulumi provider, which the user can pass as a resource option."""
+
+    @property
+    def PROVIDER_PACKAGE(self) -> str:  # noqa: N802
+        """The package name of that provider."""
+
+    def lifecycle_secrets(self, topology: Topology) -> Collection[str]:
+        """Return the config secrets that are required even if the user passes the provider."""
+
+
+@runtime_checkable
 class StopsMachines(Protocol):
     """What a module has besides, on a platform where machines are stopped that this program did not make."""
 
-    def cloud(self, topology: Topology) -> pulumi.Output[str] | None:
+    def cloud(self, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
         """Return where they may be stopped, for the provider; None for nowhere."""
 
 
-def cloud_of(module: PlatformModule, topology: Topology) -> pulumi.Output[str] | None:
+def cloud_of(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
     """Return where machines that this program did not make may be stopped, for its provider; None for nowhere."""
-    return module.cloud(topology) if isinstance(module, StopsMachines) else None
+    return module.cloud(topology, config) if isinstance(module, StopsMachines) else None

@@ -2,7 +2,7 @@ import pulumi
 import pytest
 from pulumi.runtime import resource
 
-from components.sdk_patches import VARIABLE, leave_out_debug_data
+from components.sdk_patches import DEBUG_VARIABLE, disable_debug_data
 from tests.components.mocked import requests
 from tests.components.test_options import cluster
 
@@ -18,8 +18,8 @@ def test_debug_lines_and_stack_traces_are_sent_where_somebody_asks(
     monkeypatch: pytest.MonkeyPatch, asked_for: str, kept: bool
 ) -> None:
     debug = pulumi.log.debug
-    monkeypatch.setenv(VARIABLE, asked_for)
-    leave_out_debug_data()
+    monkeypatch.setenv(DEBUG_VARIABLE, asked_for)
+    disable_debug_data()
     assert (pulumi.log.debug is debug) is kept
     sent = requests(cluster("lab")).values()
     assert sent and all(bool(request.stackTrace.frames) is kept for request in sent)

@@ -8,7 +8,7 @@ import pulumi
 import pytest
 from pulumi.runtime.proto import engine_pb2
 
-from components.sdk_patches import REQUIRED, require_engine
+from components.sdk_patches import REQUIRED_VERSION, require_pulumi_version
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.pulumi_cli.tools import PULUMI, dotted
 from tests.checkout import ROOT
@@ -40,13 +40,13 @@ class Refusal(grpc.RpcError):
 
 def under(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pulumi.runtime.settings.get_engine", lambda: engine)
-    require_engine()
+    require_pulumi_version()
 
 
 def test_an_engine_that_fits_is_taken(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = Engine()
     under(engine, monkeypatch)
-    assert engine.asked == REQUIRED
+    assert engine.asked == REQUIRED_VERSION
 
 
 @pytest.mark.parametrize(
@@ -64,14 +64,14 @@ def test_one_that_is_too_old_is_refused_with_the_cure(
         under(Engine(refusal), monkeypatch)
     assert reason in str(caught.value)
     assert "uses state migrations" in str(caught.value)
-    assert str(caught.value).endswith("; update it, or run `.venv/bin/talos-stacks-pulumi` in its place")
+    assert str(caught.value).endswith("; upgrade pulumi, or run `.venv/bin/talos-stacks-pulumi` instead")
 
 
 def test_every_place_has_the_same_minimum_version() -> None:
     minimum = dotted(PULUMI.oldest)
-    assert f">={minimum}" == REQUIRED
+    assert f">={minimum}" == REQUIRED_VERSION
     for project in ("Pulumi.yaml", "talos_stacks/cli/new/project/Pulumi.yaml"):
-        assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED
+        assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED_VERSION
     assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs/operations.md").read_text()) == [minimum]
 
 

@@ -3,7 +3,7 @@
 from ...changes.analysis import Words
 from .node import Node
 from .platform import Platform
-from .provider import cloud, environment
+from .provider import PROVIDER_PACKAGE, cloud, environment, lifecycle_secrets
 from .sizes import disks
 
 WORDS = Words(

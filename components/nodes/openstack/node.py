@@ -111,7 +111,7 @@ class Node(NodeComponent):
                 adoption.options("Instance", self._name, self._node.adopt, _UNREAD),
                 ignore_changes=["imageId", "blockDevices[0].uuid", "schedulerHints", "userData"],
                 hooks=gates,
-                protect=self._args.protected,
+                protect=self._args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 custom_timeouts=patience(self._args.topology),
                 depends_on=self._args.providers,

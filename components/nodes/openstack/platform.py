@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 
 import pulumi
-import pulumi_openstack as openstack
 from pulumi_openstack import compute, images
 
 from talos_stacks.machineconfig import DiskImage, disk_image
@@ -23,13 +22,13 @@ class Platform(pulumi.ComponentResource):
     An image stays in the cloud when no server is made from it any more: volumes can be copies that still need it.
     """
 
-    provider: openstack.Provider
+    provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         """Upload each image once."""
         super().__init__("talos-stacks:openstack:Platform", name, None, opts)
         self._args, topology = args, args.topology
-        self.provider = provider(name, settings_of(topology), pulumi.ResourceOptions(parent=self))
+        self.provider = provider(name, settings_of(topology), args.config, self)
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = network(topology, child)
         self.security_groups = security_groups(topology, child)

@@ -1,13 +1,16 @@
 """Who asks OpenStack, and where: the stack alone says it."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 import pulumi
 import pulumi_openstack as openstack
 
 from talos_stacks.topology import Node, OpenStackNode, OpenStackSettings, Topology
 
+from ...providers import provider_of
+
+PROVIDER_PACKAGE = "openstack"
 SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
 
 _UNSAID = """
@@ -38,9 +41,18 @@ def environment(topology: Topology) -> Mapping[str, str | None]:
     }
 
 
-def provider(name: str, settings: OpenStackSettings, opts: pulumi.ResourceOptions) -> openstack.Provider:
-    """Make the provider of a cluster."""
-    secret = pulumi.Config().require_secret(SECRET)
+def lifecycle_secrets(topology: Topology) -> Collection[str]:
+    """Return the OpenStack secret during a kubeadm migration, which stops servers."""
+    return (SECRET,) if topology.kubeadm else ()
+
+
+def provider(
+    name: str, settings: OpenStackSettings, config: pulumi.Config, parent: pulumi.Resource
+) -> pulumi.ProviderResource:
+    """Return the provider that ``parent`` has inherited, or create one."""
+    if inherited := provider_of(parent, PROVIDER_PACKAGE):
+        return inherited
+    secret = config.require_secret(SECRET)
     user, project, domain = _asking(settings)
     return openstack.Provider(
         name,
@@ -54,11 +66,11 @@ def provider(name: str, settings: OpenStackSettings, opts: pulumi.ResourceOption
         tenant_name=project,
         user_domain_name=domain,
         project_domain_name=domain,
-        opts=opts,
+        opts=pulumi.ResourceOptions(parent=parent),
     )
 
 
-def cloud(topology: Topology) -> pulumi.Output[str] | None:
+def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
     """Return where the machines of a kubeadm cluster may be servers, and who asks, a secret; None without them."""
     if topology.kubeadm is None:
         return None
@@ -75,7 +87,7 @@ def cloud(topology: Topology) -> pulumi.Output[str] | None:
     def written(secret: str) -> str:
         return json.dumps({**known, "auth": _auth(settings, secret)})
 
-    return pulumi.Config().require_secret(SECRET).apply(written)
+    return config.require_secret(SECRET).apply(written)
 
 
 def _auth(settings: OpenStackSettings, secret: str) -> Mapping[str, object]:

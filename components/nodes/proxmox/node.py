@@ -106,7 +106,7 @@ class Node(NodeComponent):
                 # What is installed starts with the firmware that it was installed with.
                 replace_on_changes=[] if node.adopt else ["bios"],
                 hooks=gates,
-                protect=args.protected,
+                protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 depends_on=args.providers,
             ),

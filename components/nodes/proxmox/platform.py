@@ -19,7 +19,7 @@ class Platform(pulumi.ComponentResource):
     A place is a Proxmox node, or the datastore where its hosts share it.
     """
 
-    provider: proxmoxve.Provider
+    provider: pulumi.ProviderResource
     pool: proxmoxve.PoolLegacy
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
@@ -27,7 +27,7 @@ class Platform(pulumi.ComponentResource):
         super().__init__("talos-stacks:proxmox:Platform", name, None, opts)
         self._args = args
         self._settings = settings = settings_of(args.topology)
-        self.provider = provider(name, settings, pulumi.ResourceOptions(parent=self))
+        self.provider = provider(name, settings, args.config, self)
         self.pool = proxmoxve.PoolLegacy(
             "pool",
             pool_id=settings.pool or args.topology.name,

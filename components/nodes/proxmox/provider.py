@@ -1,12 +1,15 @@
 """Who asks Proxmox VE, and where: the stack alone says it."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.topology import Node, ProxmoxNode, ProxmoxSettings, Topology
 
+from ...providers import provider_of
+
+PROVIDER_PACKAGE = "proxmoxve"
 API_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 
 
@@ -21,14 +24,21 @@ def environment(topology: Topology) -> Mapping[str, str | None]:
     }
 
 
-def provider(name: str, settings: ProxmoxSettings, opts: pulumi.ResourceOptions) -> proxmoxve.Provider:
-    """Make the provider of a cluster."""
-    return proxmoxve.Provider(
+def lifecycle_secrets(topology: Topology) -> Collection[str]:
+    """Return no secrets: only the Proxmox VE provider uses the API token."""
+    return ()
+
+
+def provider(
+    name: str, settings: ProxmoxSettings, config: pulumi.Config, parent: pulumi.Resource
+) -> pulumi.ProviderResource:
+    """Return the provider that ``parent`` has inherited, or create one."""
+    return provider_of(parent, PROVIDER_PACKAGE) or proxmoxve.Provider(
         name,
         endpoint=settings.endpoint,
         insecure=settings.insecure,
-        api_token=pulumi.Config().require_secret(API_TOKEN),
-        opts=opts,
+        api_token=config.require_secret(API_TOKEN),
+        opts=pulumi.ResourceOptions(parent=parent),
     )
 
 

@@ -40,7 +40,7 @@ class Images:
     def __init__(self, args: PlatformArgs, opts: pulumi.ResourceOptions) -> None:
         """Make those that the nodes boot, and keep the others."""
         self._args, self._opts, self._place = args, opts, place_of(args.topology)
-        self._storage = Keys("object-storage", self._place, pulumi.ResourceOptions(parent=opts.parent))
+        self._storage = Keys("object-storage", self._place, args.config, pulumi.ResourceOptions(parent=opts.parent))
         self._bucket = storage.Bucket(
             "images",
             name=settings_of(args.topology).bucket_of(args.topology.name),

@@ -70,7 +70,7 @@ class Node(NodeComponent):
                 args.adoption.options("Server", self._name, existing),
                 ignore_changes=["image", "placementGroupId", "cloudInit", "userData"],
                 hooks=gates,
-                protect=args.protected,
+                protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 # A new machine would start with the /var of another.
                 replace_with=ephemeral,

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Any
 
 import pulumi
-import pulumiverse_scaleway as scaleway
 from pulumiverse_scaleway import instance
 
 from talos_stacks.topology import Topology
@@ -23,17 +22,17 @@ class Platform(pulumi.ComponentResource):
     and the boot images.
     """
 
-    provider: scaleway.Provider
+    provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         """Import each image once."""
         super().__init__("talos-stacks:scaleway:Platform", name, None, opts)
         topology, place = args.topology, place_of(args.topology)
-        self.provider = provider(name, place, pulumi.ResourceOptions(parent=self))
+        self.provider = provider(name, place, args.config, self)
         child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = network(topology, args.ground, child)
         if not self.network.routed and new_machines(topology, args.state):
-            check_route(topology, self.network)
+            check_route(topology, self.network, args.config)
         self.placement_groups = _placement_groups(topology, child)
         load_balancer(topology, self.network, child)
         leave_open(topology, self.network, topology.api_server.load_balancers, child)

@@ -1,6 +1,6 @@
 """Who asks Scaleway, and where: the stack alone says it."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 import pulumi
@@ -8,8 +8,10 @@ import pulumiverse_scaleway as scaleway
 
 from talos_stacks.topology import Node, ScalewayNode, ScalewaySettings, Topology
 
+from ...providers import provider_of
 from ...resources.node import PACKAGE
 
+PROVIDER_PACKAGE = "scaleway"
 ACCESS_KEY, SECRET_KEY = "scalewayAccessKey", "scalewaySecretKey"
 _API = "https://api.scaleway.com"
 _UNSAID = """
@@ -61,10 +63,17 @@ def object_storage(place: Place) -> str:
     return f"https://s3.{place.region}.scw.cloud"
 
 
-def provider(name: str, place: Place, opts: pulumi.ResourceOptions) -> scaleway.Provider:
-    """Make the provider of a stack. The profile file of the command line fills only what is not said here."""
-    config = pulumi.Config()
-    return scaleway.Provider(
+def lifecycle_secrets(topology: Topology) -> Collection[str]:
+    """Return both API keys, which are needed to upload boot images."""
+    return ACCESS_KEY, SECRET_KEY
+
+
+def provider(name: str, place: Place, config: pulumi.Config, parent: pulumi.Resource) -> pulumi.ProviderResource:
+    """Return the provider that ``parent`` has inherited, or create one.
+
+    The profile file of the Scaleway CLI only fills in arguments that are not set here.
+    """
+    return provider_of(parent, PROVIDER_PACKAGE) or scaleway.Provider(
         name,
         access_key=config.require_secret(ACCESS_KEY),
         secret_key=config.require_secret(SECRET_KEY),
@@ -72,16 +81,15 @@ def provider(name: str, place: Place, opts: pulumi.ResourceOptions) -> scaleway.
         project_id=place.project,
         region=place.region,
         zone=place.zone,
-        opts=opts,
+        opts=pulumi.ResourceOptions(parent=parent),
     )
 
 
 class Keys(pulumi.ProviderResource):
     """The project's own provider once more, with the keys of the cloud: for object storage, and for Scaleway's API."""
 
-    def __init__(self, name: str, place: Place, opts: pulumi.ResourceOptions) -> None:
+    def __init__(self, name: str, place: Place, config: pulumi.Config, opts: pulumi.ResourceOptions) -> None:
         """Take the keys of the stack; for a bucket the first says the project too."""
-        config = pulumi.Config()
         access = config.require_secret(ACCESS_KEY).apply(lambda key: f"{key}@{place.project}")
         keys = {"accessKey": access, "secretKey": config.require_secret(SECRET_KEY)}
         super().__init__(PACKAGE, name, keys, opts)

@@ -12,12 +12,12 @@ from .provider import SECRET_KEY, settings_of
 _PATIENCE = 5.0  # seconds: a preview works without the API too
 
 
-def check_route(topology: Topology, network: Network) -> None:
+def check_route(topology: Topology, network: Network, config: pulumi.Config) -> None:
     """Warn if no gateway pushes one. This is not a refusal, as the route may come from elsewhere in the VPC."""
     place = "platform.foundation" if settings_of(topology).foundation else "platform.privateNetwork"
     gateway = pulumi.Output.from_input(network.gateway or network.place.zone)
     zone = gateway.apply(lambda identity: identity.partition("/")[0])
-    key = pulumi.Config().require_secret(SECRET_KEY)
+    key = config.require_secret(SECRET_KEY)
     _: pulumi.Output[None] = pulumi.Output.all(place, network.id, zone, key).apply(_ask)
 
 

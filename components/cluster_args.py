@@ -1,0 +1,102 @@
+"""The arguments of the Cluster component, and the forms that a topology can take."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, fields, is_dataclass
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from typing import Any, Self
+
+import pulumi
+
+from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.topology import Topology, TopologyError, load
+from talos_stacks.topology.inputs import TopologyArgs
+
+from .plan import Plan, default_config, described, prepare, refuse
+from .sdk_patches import require_pulumi_version
+
+TopologyInput = TopologyArgs | Mapping[str, Any]
+"""A topology as typed objects, or as a mapping with the keys of the stack file. A mapping may hold typed objects."""
+
+
+@dataclass(frozen=True)
+class ClusterArgs:
+    """The arguments of ``Cluster``. Patches are read from the ``patches`` folder beside the program."""
+
+    topology: TopologyInput
+    """The desired cluster. It determines which resources exist, so it cannot contain a ``pulumi.Output``."""
+    config: pulumi.Config | None = None
+    """The config namespace with the platform's credentials and the secrets that patches use.
+
+    The default is ``talos-stacks``, or the project's namespace if only that has a ``cluster`` or ``foundation``.
+    """
+    _plan: Plan | None = field(default=None, init=False, repr=False, compare=False)
+
+    @classmethod
+    def from_config(cls, config: pulumi.Config | None = None) -> Self:
+        """Read the topology from the config key ``cluster``."""
+        config = config or default_config()
+        topology: Any = described(config, "cluster")
+        if topology is None:
+            key = config.full_key("cluster")
+            raise refuse(
+                [f"{key}: missing key; add it to Pulumi.{pulumi.get_stack()}.yaml, with the topology below it"]
+            )
+        return cls(topology, config)
+
+    @property
+    def name(self) -> str:
+        """The cluster name in the topology."""
+        return (self._plan.topology if self._plan else load_topology(self.topology)).name
+
+    def validate(self, *, opts: pulumi.ResourceOptions | None = None, other_errors: Sequence[str] = ()) -> Plan:
+        """Run every check that does not need the Pulumi state, and render the patches. The result is cached.
+
+        ``Cluster`` calls this. Call it earlier to fail before your own resources are registered.
+
+        Args:
+            opts: The cluster's resource options. A provider in them replaces the platform's credentials.
+            other_errors: Errors to report together with the cluster's.
+        """
+        if self._plan and not other_errors:
+            return self._plan
+        require_pulumi_version()
+        plan = prepare(self.config or default_config(), other_errors, topology=to_mapping(self.topology), opts=opts)
+        object.__setattr__(self, "_plan", plan)
+        return plan
+
+
+def load_topology(topology: TopologyInput) -> Topology:
+    """Validate a topology without rendering patches. Raises one ``pulumi.RunError`` with all errors."""
+    try:
+        return load(to_mapping(topology))
+    except TopologyError as error:
+        raise refuse(error.lines) from None
+
+
+def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
+    """Convert a topology to the form it has in a stack file, so that all forms get the same validation."""
+    mapping: Mapping[str, object] = _to_plain(topology)
+    message = "is a Pulumi Output, but the topology must be known before any resource exists"
+    errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in _output_paths(mapping)]
+    if errors:
+        raise refuse(map(str, errors))
+    return mapping
+
+
+def _to_plain(value: Any) -> Any:
+    if is_dataclass(value):
+        items = ((member.metadata.get("key", member.name), getattr(value, member.name)) for member in fields(value))
+        return {key: _to_plain(item) for key, item in items if item is not None}
+    if isinstance(value, Mapping):
+        return {key: _to_plain(item) for key, item in value.items()}
+    if isinstance(value, Sequence) and not isinstance(value, str | bytes):
+        return [_to_plain(item) for item in value]
+    return str(value) if isinstance(value, IPv4Address | IPv6Address | IPv4Network | IPv6Network) else value
+
+
+def _output_paths(value: object, path: Path = ()) -> Iterator[Path]:
+    if isinstance(value, pulumi.Output):
+        yield path
+    elif isinstance(value, dict | list):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _output_paths(item, (*path, key))

@@ -1,0 +1,41 @@
+"""Delay an output until the cluster is healthy."""
+
+import pulumi
+
+from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady
+from talos_stacks.clients.talos.conditions import WORKER, control_plane
+from talos_stacks.clients.talos.polling import Patience, wait
+from talos_stacks.topology import Topology
+
+
+def when_healthy(
+    kubeconfig: pulumi.Output[str], topology: Topology, credentials: pulumi.Output[Credentials]
+) -> pulumi.Output[str]:
+    """Return an output that resolves once ``kubeconfig`` has and every node is healthy. A preview contacts no node.
+
+    The rollout checks only the nodes that it changes, and an update that follows a failed one may change none.
+    """
+    if pulumi.runtime.is_dry_run():
+        return kubeconfig
+
+    async def check(text: str) -> str:
+        identity = await credentials.future()
+        assert identity is not None  # noqa: S101 - the kubeconfig is known, and it depends on the credentials
+        try:
+            await _wait_for_nodes(topology, identity)
+        except (NotReady, CredentialsError) as error:
+            raise pulumi.RunError(
+                f"the resources that use the kubeconfig were not updated, because the cluster is unhealthy: {error}\n"
+                'Repair or retire the nodes, or use `cluster.outputs["kubeconfig"]`, which skips this check'
+            ) from None
+        return text
+
+    return kubeconfig.apply(check)
+
+
+async def _wait_for_nodes(topology: Topology, credentials: Credentials) -> None:
+    """Ignore etcd members outside the topology: Pulumi removes a retiring node only after the program has ended."""
+    members = topology.controlplanes
+    conditions = [(node, control_plane([peer for peer in members if peer is not node])) for node in members]
+    patience = Patience(timeout=topology.rollout.timeout, report=pulumi.log.info)
+    await wait([*conditions, *((node, WORKER) for node in topology.workers)], credentials, patience=patience)
