@@ -132,8 +132,10 @@ golden: setup ## regenerate the golden renderings in tests/golden
 	@$(BIN)/python -m tests.regenerate
 
 .PHONY: schema
-schema: setup ## regenerate docs/stack.schema.json, after a change in topology/
+schema: setup ## regenerate docs/stack.schema.json and topology/inputs.py, after a change in topology/
 	@$(BIN)/talos-stacks schema --write
+	@$(BIN)/python -m tools.topology_inputs
+	@$(BIN)/ruff format --quiet talos_stacks/topology/inputs.py
 
 .PHONY: man
 man: setup ## regenerate the man page, after a change in the options of a command

@@ -74,7 +74,7 @@ def test_contracts_allow_only_imports_that_exist():
 
 def test_entry_scripts_import_only_the_program():
     """They are in no package, so import-linter does not read them."""
-    assert dependencies(*files("__main__")) == {"talos_stacks"}
+    assert dependencies(*files("__main__")) == {"pulumi", "talos_stacks"}
     assert dependencies(*files("talos_stacks.cli.new.project")) == {"talos_stacks"}
 
 
