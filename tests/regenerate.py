@@ -3,12 +3,17 @@
 import sys
 from pathlib import Path
 
+from tests.compatibility import template_variables
+from tests.compatibility.pins import add_pins
+from tests.compatibility.surface import SURFACES
 from tests.machineconfig import golden
 from tests.migration.kubeadm import golden as kubeadm
 
 
 def main() -> None:
     """Write what has changed, remove what no node has any more, and say so."""
+    for kind, names in {**SURFACES, "template_variables": template_variables.variables}.items():
+        add_pins(kind, names())
     for folder, wanted in {**golden.everything(), kubeadm.FOLDER: kubeadm.made()}.items():
         for path in sorted(set(folder.glob("*/*.yaml")) - set(wanted)):
             path.unlink()

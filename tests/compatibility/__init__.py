@@ -1,0 +1,1 @@
+"""Names and stored data of earlier releases keep working."""

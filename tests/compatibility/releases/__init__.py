@@ -1,0 +1,17 @@
+"""What users stored with each release, in one archive per commit.
+
+``project/`` has the release's stack files and patches, ``final/`` the machine configs that it rendered from them, and
+``states/`` the Pulumi states that it wrote in its own lab (``pulumi stack export --show-secrets``, without stack
+traces). The keys in those states were generated for that run and protect nothing.
+"""
+
+from pathlib import Path
+from zipfile import ZipFile
+
+FORMAT_1, FORMAT_2 = RELEASES = ("98bf0404", "f5a527b9")
+
+
+def unpack(release, folder):
+    with ZipFile(Path(__file__).with_name(f"{release}.zip")) as archive:
+        archive.extractall(folder)
+    return folder

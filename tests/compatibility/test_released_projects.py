@@ -1,0 +1,61 @@
+"""The stack files and patches of every release render the machine configs that the release rendered."""
+
+import json
+
+import pytest
+import yaml
+
+from talos_stacks.cli.main import main
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, unpack
+
+STACKS = [
+    *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
+    *((FORMAT_2, stack) for stack in ("homelab", "lab", "openstack", "prod", "staging", "takeover")),
+]
+
+
+@pytest.fixture
+def format_1(tmp_path):
+    return unpack(FORMAT_1, tmp_path) / "project"
+
+
+@pytest.mark.parametrize(("release", "stack"), STACKS)
+def test_machine_configs_are_unchanged(release, stack, tmp_path):
+    project = unpack(release, tmp_path) / "project"
+    assert main(["render", "--project", str(project), "--stack", stack, "--no-origins"]) == 0
+    released = {file.stem: list(yaml.safe_load_all(file.read_text())) for file in tmp_path.glob(f"final/{stack}/*")}
+    rendered = project.glob(f"out/{stack}/*/final.yaml")
+    assert released
+    assert {file.parent.name: list(yaml.safe_load_all(file.read_text())) for file in rendered} == released
+
+
+def test_old_template_variables_warn_with_their_successor(format_1, capsys):
+    assert main(["check", "--project", str(format_1), "--stack", "prod", "--without-secrets"]) == 0
+    warnings = capsys.readouterr().err
+    assert "patches/all/20-network.yaml.j2:2: facts.interface is deprecated; use facts.link.name" in warnings
+    assert "29-firewall.yaml.j2:12: facts.ingress.talos_api is deprecated; use facts.ingress.rules" in warnings
+
+
+def test_waiver_with_the_key_rule_waives_its_check(format_1, capsys):
+    (format_1 / "patches/worker/70-taint.yaml").write_text("machine: {nodeTaints: {a: 'b:NoSchedule'}}\n")
+    check = ["check", "--project", str(format_1), "--stack", "lab"]
+    assert main(check) == 2
+    with (format_1 / "Pulumi.lab.yaml").open("a") as file:
+        file.write("    waivers: [{ rule: worker-taint, reason: a controller removes it }]\n")
+    assert main(check) == 0
+    assert 'waivers[0].rule: is deprecated; rename it to "check"' in capsys.readouterr().err
+
+
+def test_check_rules_lists_the_checks(format_1, capsys):
+    assert main(["check", "--project", str(format_1), "--rules", "--output", "json"]) == 0
+    output = capsys.readouterr()
+    assert "worker-taint" in [entry["rule"] for entry in json.loads(output.out)]
+    assert "--rules is deprecated; use --list" in output.err
+
+
+def test_diff_reads_a_rendering_of_format_1(format_1, tmp_path):
+    old, new = tmp_path / "old", tmp_path / "new"
+    for folder in (old, new):
+        assert main(["render", "--project", str(format_1), "--stack", "lab", "--out", str(folder)]) == 0
+    (old / "rendering.json").write_text('{"stack": "lab", "secrets": "masked"}')
+    assert main(["diff", "--project", str(format_1), "--from", str(old), "--to", str(new)]) == 0
