@@ -1,4 +1,4 @@
-"""The machine secrets of a cluster."""
+"""The MachineSecrets component, which generates or imports a cluster's CAs, keys and tokens."""
 
 import base64
 import os
@@ -76,7 +76,7 @@ class MachineSecrets(pulumi.ComponentResource):
     @legacy_signature(_init_from_topology)
     def __init__(self, name: str, args: MachineSecretsArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:index:MachineSecrets", name, None, opts)
-        import_from = _path(args.source) if args.source else None
+        import_from = _import_path(args.source) if args.source else None
         secrets = machine.Secrets(
             name,
             talos_version=args.contract,
@@ -85,7 +85,7 @@ class MachineSecrets(pulumi.ComponentResource):
                 protect=True,
                 import_=import_from,
                 ignore_changes=["talosVersion"],
-                state_migrations=[partial(_keep, import_from)],
+                state_migrations=[partial(_migrate_import_id, import_from)],
             ),
         )
         client = secrets.client_configuration
@@ -97,24 +97,24 @@ class MachineSecrets(pulumi.ComponentResource):
         }
         credentials = client.apply(_credentials)
         if args.kubeadm_access:
-            access = self.bundle.apply(_access)
-            credentials = credentials.apply(lambda own: access.apply(lambda known: replace(own, kubeadm=known)))
+            access = self.bundle.apply(_kubeadm_access)
+            credentials = credentials.apply(lambda admin: access.apply(lambda kubeadm: replace(admin, kubeadm=kubeadm)))
         self.credentials = pulumi.Output.secret(credentials)
         self.register_outputs({})
 
 
 def not_importable(source: SecretsSource) -> list[str]:
-    """Return why a new cluster cannot get its secrets from there, on this system."""
+    """Return the errors that prevent a new cluster from importing this source on this operating system."""
     if source.text and not IN_MEMORY:
         return [
-            f"secrets.importFrom: {source.path.name} is not in the form that Talos reads; the program converts it on"
-            " Linux: run the first `pulumi up` there"
+            f"secrets.importFrom: {source.path.name} must be converted to the Talos secrets format, which works only on"
+            " Linux; run the first `pulumi up` on Linux"
         ]
-    return [str(each) for each in source.missing]
+    return [str(finding) for finding in source.missing]
 
 
-def _path(source: SecretsSource) -> str:
-    """Return where the provider reads the secrets: in a file that was there before, or in this process's memory."""
+def _import_path(source: SecretsSource) -> str:
+    """Return the path that the provider imports: the original file, or an in-memory file with converted secrets."""
     if not (source.text and IN_MEMORY):
         return str(source.path)
     descriptor = os.memfd_create(source.path.name)
@@ -123,22 +123,22 @@ def _path(source: SecretsSource) -> str:
     return f"/proc/{os.getpid()}/fd/{descriptor}"
 
 
-def _keep(import_from: str | None, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
-    """Let the engine find the recorded secrets imported from the file that the stack names now, so it imports nothing.
+def _migrate_import_id(import_from: str | None, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
+    """Set the import ID in the state to the current source, so that Pulumi does not import the secrets again.
 
-    The callback sees the secrets in clear; it passes them on and looks at nothing but the import id.
+    This state migration receives the secrets in plaintext. It passes them on and reads only the import ID.
     """
-    recorded, *rest = args.old_state
-    if import_from is None or recorded.get("importID") == import_from:
+    secrets, *rest = args.old_state
+    if import_from is None or secrets.get("importID") == import_from:
         return None
-    return pulumi.StateMigrationResult([{**recorded, "importID": import_from}, *rest])
+    return pulumi.StateMigrationResult([{**secrets, "importID": import_from}, *rest])
 
 
 def _credentials(client: machine.outputs.ClientConfiguration) -> Credentials:
-    decoded = (client.ca_certificate, client.client_certificate, client.client_key)
-    return Credentials(*(base64.b64decode(pem) for pem in decoded))
+    encoded = (client.ca_certificate, client.client_certificate, client.client_key)
+    return Credentials(*(base64.b64decode(pem) for pem in encoded))
 
 
-def _access(bundle: Bundle) -> Access:
+def _kubeadm_access(bundle: Bundle) -> Access:
     pems = (pem.encode() for pair in (bundle.etcd, bundle.k8s) for pem in (pair.crt, pair.key))
     return Access.of(*pems, token=bundle.bootstrap_token.partition(".")[0])

@@ -1,4 +1,4 @@
-"""Everything that can be known and said before the first resource: the stack's config, read, checked and rendered."""
+"""Read and validate a cluster's config and render its patches, before any resource is registered."""
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pulumi
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, plural
 from talos_stacks.lifecycle.snapshots.settings import not_recipients
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks import check_all
@@ -28,35 +28,35 @@ from .providers import check_lifecycle_plugin, has_provider
 from .state.endpoint_migration import check_proxy, found_by_nobody
 
 PROJECT = Path.cwd()
-"""The folder with the stack files, in which the engine starts the program."""
+"""The program's working directory. Patches and relative paths in the topology are looked up here."""
 PATCHES = PROJECT / "patches"
 
 
 @dataclass(frozen=True)
 class Plan(plan.Plan):
-    """A plan of this stack. Holds no secret: placeholders stand for them."""
+    """A validated topology with its rendered patches, in which placeholders stand for secrets."""
 
     config: pulumi.Config
-    """The stack's config, for the secrets that the patches ask for."""
+    """The config namespace with the secrets that patches and platforms use."""
 
     secrets_source: SecretsSource | None
-    """What the machine secrets are imported from; a relative path starts at the checkout."""
+    """The source from which the machine secrets are imported. A relative path starts at ``PROJECT``."""
 
     def filled_patches(self, node: Node) -> pulumi.Input[Sequence[Patch]]:
-        """Return the node's patches with the values of their secrets; one in any makes all of them a secret."""
+        """Return a node's patches with the secret values filled in. The result is secret if any patch is."""
         patches = self.patches[node.name]
         keys = sorted(frozenset().union(*(patch.secrets for patch in patches)))
         if not keys:
             return patches
 
-        def put_in(values: dict[str, str]) -> Sequence[Patch]:
-            whole = [filled(patch, values) for patch in patches]
-            if found := check_all(self.topology, {node.name: whole}, complete=False).found:
-                raise _refused(found, patches)
-            return whole
+        def fill_and_check(values: dict[str, str]) -> Sequence[Patch]:
+            with_secrets = [filled(patch, values) for patch in patches]
+            if errors := check_all(self.topology, {node.name: with_secrets}, complete=False).found:
+                raise _secret_value_error(errors, patches)
+            return with_secrets
 
         secrets = {key: self.config.require_secret(key) for key in keys}
-        return pulumi.Output.secret(pulumi.Output.all(**secrets).apply(put_in))
+        return pulumi.Output.secret(pulumi.Output.all(**secrets).apply(fill_and_check))
 
 
 def default_config() -> pulumi.Config:
@@ -84,29 +84,33 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
-    made, found = _made(described(config, "cluster") if topology is None else topology)
-    faults = [*beside, *found, *check_lifecycle_plugin()]
-    imported = read_secrets_source(made.topology, config) if made else None
-    faults += map(str, imported.faults if imported else ())
-    if made is not None:
-        platform_secrets, variables = _platform_requirements(made.topology, opts)
-        faults += missing_secrets(config, {**made.secrets, **platform_secrets})
-        faults += map(str, (*not_recipients(made.topology.backup), *preflight_faults(made.topology, PROJECT)))
-        faults += [*found_by_nobody(made.topology), *check_proxy(made.topology)]
-        faults += contradictions(variables, os.environ)
-    if made is None or faults:
-        raise refuse(faults)
-    of_others = (*strays(made.topology, PROJECT), *locked_out(made.topology), *not_carried(made, PROJECT))
-    for warning in (*made.warnings, *(imported.warnings if imported else ()), *of_others):
+    rendered, plan_errors = _try_plan(described(config, "cluster") if topology is None else topology)
+    errors = [*beside, *plan_errors, *check_lifecycle_plugin()]
+    source = read_secrets_source(rendered.topology, config) if rendered else None
+    errors += map(str, source.errors if source else ())
+    if rendered is not None:
+        platform_secrets, variables = _platform_requirements(rendered.topology, opts)
+        errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})
+        errors += map(str, (*not_recipients(rendered.topology.backup), *preflight_faults(rendered.topology, PROJECT)))
+        errors += [*found_by_nobody(rendered.topology), *check_proxy(rendered.topology)]
+        errors += contradictions(variables, os.environ)
+    if rendered is None or errors:
+        raise refuse(errors)
+    other_warnings = (
+        *strays(rendered.topology, PROJECT),
+        *locked_out(rendered.topology),
+        *not_carried(rendered, PROJECT),
+    )
+    for warning in (*rendered.warnings, *(source.warnings if source else ()), *other_warnings):
         pulumi.log.warn(str(warning))
-    if otherwise := differences(made.topology, PROJECT):
-        pulumi.log.info(otherwise)
-    return Plan(made.topology, made.schematics, made.patches, config, imported)
+    if note := differences(rendered.topology, PROJECT):
+        pulumi.log.info(note)
+    return Plan(rendered.topology, rendered.schematics, rendered.patches, config, source)
 
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
-    rendered, errors = _made(topology)
+    rendered, errors = _try_plan(topology)
     errors += missing_secrets(config, rendered.secrets) if rendered else ()
     if rendered is None or errors:
         raise refuse(errors)
@@ -133,9 +137,9 @@ def _platform_requirements(
 
 
 def accept(edits: Edits, beside: Iterable[Finding]) -> None:
-    """Raise one ``pulumi.RunError`` with every edit that a living cluster cannot take; warn of what it will not do.
+    """Raise one ``pulumi.RunError`` with all changes that the running cluster cannot make, or log warnings and notes.
 
-    ``beside`` is what the platform cannot do.
+    ``beside`` holds the platform's errors.
     """
     if faults := [*edits.refused, *beside]:
         raise refuse(map(str, faults))
@@ -146,23 +150,24 @@ def accept(edits: Edits, beside: Iterable[Finding]) -> None:
 
 
 def refuse(faults: Iterable[str]) -> pulumi.RunError:
-    """Return the error that ends a run with every fault, before anything is changed."""
+    """Return the exception that ends an update with a list of errors, before anything has changed."""
     lines = tuple(dict.fromkeys(faults))
-    noun = "fault" if len(lines) == 1 else "faults"
-    return pulumi.RunError("\n".join([f"{len(lines)} {noun}; nothing was changed", *(f"  {line}" for line in lines)]))
+    summary = f"{plural(len(lines), 'error')}; nothing was changed"
+    return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines)]))
 
 
 def contradictions(expected: Mapping[str, str | None], environment: Mapping[str, str]) -> list[str]:
-    """Return a fault for each variable that sends the provider elsewhere than the stack says, without its value."""
+    """Return an error for each environment variable that would override the stack file. Values are never shown."""
     return [
-        f"the environment variable {name} contradicts the stack file; unset it, the stack file alone says where to go"
+        f"the environment variable {name} conflicts with the stack file; unset it, as only the stack file may"
+        " configure the provider"
         for name, value in expected.items()
         if environment.get(name, "") not in ("", value)
     ]
 
 
-def _made(topology: object) -> tuple[plan.Plan | None, list[str]]:
-    """Return the plan, as far as one can be made, and what is wrong with it."""
+def _try_plan(topology: object) -> tuple[plan.Plan | None, list[str]]:
+    """Return the plan, which is partial or None if there are errors, together with those errors."""
     try:
         return make_plan(topology, patches=PATCHES), []
     except PlanError as error:
@@ -170,30 +175,28 @@ def _made(topology: object) -> tuple[plan.Plan | None, list[str]]:
 
 
 def described(config: pulumi.Config, key: str) -> object:
-    """Return what the stack file has under a key, None without it. Raises ``pulumi.RunError`` for a secret in it."""
+    """Return the value of a config key, or None if it is not set. Raises ``pulumi.RunError`` if it holds a secret."""
     if pulumi.runtime.is_config_secret(config.full_key(key)):
         raise pulumi.RunError(
-            f"{key}: holds an encrypted value, so all of it would be a secret; set the value as a config key of its"
-            ' own (`pulumi config set --secret`) and ask for it in a patch with secret("key")'
+            f"{key}: contains an encrypted value, which would make all of it secret; set that value as a separate"
+            ' config key (`pulumi config set --secret`) and read it in a patch with secret("key")'
         )
     return config.get_object(key)
 
 
 def missing_secrets(config: pulumi.Config, wanted: Mapping[str, str]) -> list[str]:
-    """Return a fault for each secret that the stack does not have; ``wanted`` says who needs which."""
+    """Return an error for each secret that is not set. ``wanted`` maps each key to the patch or platform needing it."""
     prefix = "" if config.name == pulumi.get_project() else f"{config.name}:"
     return [
-        f"{config.full_key(key)}: {user} needs this secret; set it with"
+        f"{config.full_key(key)}: {needed_by} needs this secret; set it with"
         f" `pulumi config set --secret {prefix}{key} --stack {pulumi.get_stack()}`"
-        for key, user in sorted(wanted.items())
+        for key, needed_by in sorted(wanted.items())
         if config.get_secret(key) is None
     ]
 
 
-def _refused(found: Iterable[Finding], patches: Sequence[Patch]) -> pulumi.RunError:
-    """Say where it fails with real secrets and did not without, not why: that could hold their values."""
-    message = (
-        "fails with the real value of a secret it asks for (the reason could contain the value, so it is not shown)"
-    )
-    places = (withheld(each, message, patches) for each in found if not each.place.is_in_a_stack_file)
-    return pulumi.RunError("\n".join(dict.fromkeys(map(str, places))))
+def _secret_value_error(findings: Iterable[Finding], patches: Sequence[Patch]) -> pulumi.RunError:
+    """Report where the real secret values fail a check. The reason is withheld, because it could contain them."""
+    message = "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
+    redacted = (withheld(finding, message, patches) for finding in findings if not finding.place.is_in_a_stack_file)
+    return pulumi.RunError("\n".join(dict.fromkeys(map(str, redacted))))

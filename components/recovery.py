@@ -1,4 +1,4 @@
-"""The snapshot that the etcd of a new cluster starts from, where the stack file names one."""
+"""Bootstrap the etcd of a new cluster from the snapshot in ``bootstrap.recoverFrom``."""
 
 import asyncio
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.findings import Finding
-from talos_stacks.lifecycle.snapshots import restore as restoring
+from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import Sealed
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, place_of
@@ -20,7 +20,7 @@ from .plan import PROJECT, refuse
 
 @dataclass(frozen=True)
 class Recovery:
-    """Starts the etcd of a new cluster from ``source``, as `bootstrap.recoverFrom` says. It does so once."""
+    """Restores etcd from the snapshot ``source`` once, when the cluster is created."""
 
     source: str
     place: Place
@@ -28,7 +28,7 @@ class Recovery:
 
     @classmethod
     def of(cls, topology: Topology, config: pulumi.Config) -> "Recovery | None":
-        """Return what the stack file asks for, None where etcd starts empty."""
+        """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None
         place = place_of(topology.backup, PROJECT) if topology.backup else Place("", PROJECT)
@@ -36,22 +36,22 @@ class Recovery:
         return cls(topology.bootstrap_given.recover_from, place, identity)
 
     async def check(self) -> None:
-        """Raise ``pulumi.RunError`` where the snapshot cannot be read, decrypted or trusted."""
+        """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified."""
         try:
             with self.place.reading(self.source) as file:
-                await asyncio.to_thread(Sealed(file, await self._known()).check)
+                await asyncio.to_thread(Sealed(file, await self._age_identity()).check)
         except SnapshotError as error:
             message = f"cannot be restored: {error}"
-            fault = Finding.at(("bootstrap", "recoverFrom"), self.source, message, "or take it out, to start empty")
-            raise refuse([str(fault)]) from None
+            hint = "remove the key to start with an empty etcd"
+            raise refuse([str(Finding.at(("bootstrap", "recoverFrom"), self.source, message, hint))]) from None
 
     async def start(self, node: Node, credentials: Credentials, patience: Patience) -> None:
-        """Start etcd on the node that is bootstrapped. Raises NotReady, TalosError and SnapshotError."""
+        """Restore the snapshot on the bootstrap node. Raises NotReady, TalosError or SnapshotError."""
         with self.place.reading(self.source) as file:
-            sealed = Sealed(file, await self._known())
-            database = await asyncio.to_thread(sealed.check)
+            snapshot = Sealed(file, await self._age_identity())
+            database = await asyncio.to_thread(snapshot.check)
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
-            await restoring.start(node, sealed.pieces, credentials, patience=patience)
+            await restore.start(node, snapshot.pieces, credentials, patience=patience)
 
-    async def _known(self) -> str:
+    async def _age_identity(self) -> str:
         return await self.identity.future() or ""

@@ -1,4 +1,4 @@
-"""PostgreSQL in a private network, and who may use it."""
+"""The foundation's managed PostgreSQL database, with its user and password."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -14,107 +14,108 @@ from ..resources.node import PACKAGE
 
 @dataclass(frozen=True)
 class DatabaseArgs:
-    """``network`` is the private network; ``keeper`` the provider that passwords are made by."""
+    """The arguments of ``Database``."""
 
-    wanted: foundation.Foundation
+    settings: foundation.Foundation
     place: Place
     network: pulumi.Input[str]
-    keeper: pulumi.ProviderResource
+    """The ID of the private network."""
+    password_provider: pulumi.ProviderResource
+    """The talos-lifecycle provider that generates passwords."""
 
 
 class Password(pulumi.CustomResource):
-    """A password that is made once for each version: a resource of this project's own provider."""
+    """A talos-lifecycle resource that generates a password once per version and stores it only in the state."""
 
     value: pulumi.Output[str]
 
     def __init__(self, name: str, version: int, opts: pulumi.ResourceOptions) -> None:
-        """Make it on record alone: nobody has it yet."""
         secret = pulumi.ResourceOptions(additional_secret_outputs=["value"])
         properties = {"version": version, "value": None}
         super().__init__(f"{PACKAGE}:index:Password", name, properties, pulumi.ResourceOptions.merge(opts, secret))
 
 
 class Database(pulumi.ComponentResource):
-    """Owns an instance of PostgreSQL, or uses one, with a database, its user, and the secret that has the password.
+    """A new or existing PostgreSQL instance, with a database, its user and a secret that holds the password.
 
-    Another password is on record first, then the user's, and then in the secret: readers never get one that the
-    database refuses, and a run that was killed in between goes on with the same. All of it is protected: what the
-    last part depends on stays with it.
+    A new password is written to the state first, then to the user, then to the secret. Readers therefore never get a
+    password that the database does not have yet, and an interrupted update resumes with the same one. The last resource
+    is protected and depends on the others, so none of them can be destroyed.
     """
 
-    told: dict[str, Any]
-    """What ``foundation.DatabaseOutput`` of the topology has."""
-    last: pulumi.Resource
-    """It depends on everything else here."""
+    outputs: dict[str, Any]
+    """The values of ``foundation.DatabaseOutput``."""
+    last_resource: pulumi.Resource
+    """The resource that depends on all the others."""
 
     def __init__(self, name: str, args: DatabaseArgs, opts: pulumi.ResourceOptions) -> None:
-        """Make everything that is not there; ``opts`` have the provider."""
+        """``opts`` must hold the Scaleway provider."""
         super().__init__("talos-stacks:scaleway:Database", name, None, pulumi.ResourceOptions(parent=opts.parent))
-        assert args.wanted.database  # noqa: S101 - it is made where there is one
-        self._args, self._wanted, self._region = args, args.wanted.database, args.place.region
+        assert args.settings.database  # noqa: S101 - only created for a foundation with a database
+        self._args, self._settings, self._region = args, args.settings.database, args.place.region
         self._child = pulumi.ResourceOptions(parent=self, provider=opts.provider)
-        instance, secret = self._instance(), self._secret()
-        self.last = self._privilege(instance, self._user(instance, secret))
+        instance, secret = self._instance(), self._secret_id()
+        self.last_resource = self._privilege(instance, self._user(instance, secret))
         endpoint = instance.private_network
-        self.told = {
-            "address": endpoint.apply(lambda found: found.ip if found else None),
-            "port": endpoint.apply(lambda found: found.port if found else None),
-            "name": self._wanted.name,
-            "user": self._wanted.user,
+        self.outputs = {
+            "address": endpoint.apply(lambda network: network.ip if network else None),
+            "port": endpoint.apply(lambda network: network.port if network else None),
+            "name": self._settings.name,
+            "user": self._settings.user,
             "secret": secret,
         }
         self.register_outputs({})
 
     def _instance(self) -> databases.Instance:
-        """Without a load balancer it is reached from the private network alone."""
-        wanted, args, place = self._wanted, self._args, self._args.place
-        if wanted.id:
-            return databases.Instance.get("instance", place.regional(wanted.id), opts=self._child)
-        volume, backups = wanted.volume, wanted.backups
+        """Return the instance. It has no load balancer, so it is reachable only from the private network."""
+        settings, args, place = self._settings, self._args, self._args.place
+        if settings.id:
+            return databases.Instance.get("instance", place.regional(settings.id), opts=self._child)
+        volume, backups = settings.volume, settings.backups
         return databases.Instance(
             "instance",
-            name=args.wanted.name,
-            engine=f"PostgreSQL-{wanted.postgresql}",
-            node_type=wanted.type,
-            is_ha_cluster=wanted.high_availability,
-            private_network=databases.InstancePrivateNetworkArgs(pn_id=args.network, **self._address()),
+            name=args.settings.name,
+            engine=f"PostgreSQL-{settings.postgresql}",
+            node_type=settings.type,
+            is_ha_cluster=settings.high_availability,
+            private_network=databases.InstancePrivateNetworkArgs(pn_id=args.network, **self._address_args()),
             volume_type=f"sbs_{volume.iops // 1000}k" if volume else "lssd",
             volume_size_in_gb=volume.size if volume else None,
             backup_schedule_frequency=backups.every,
             backup_schedule_retention=backups.keep,
             project_id=place.project,
             region=place.region,
-            opts=self._with(protect=True),
+            opts=self._options(protect=True),
         )
 
-    def _address(self) -> dict[str, Any]:
-        address, network = self._wanted.address, self._args.wanted.network
-        assert network  # noqa: S101 - a rule of the foundation wants one
+    def _address_args(self) -> dict[str, Any]:
+        address, network = self._settings.address, self._args.settings.network
+        assert network  # noqa: S101 - validation requires a network for a database
         return {"ip_net": f"{address}/{network.subnet.prefixlen}"} if address else {"enable_ipam": True}
 
-    def _secret(self) -> pulumi.Output[str]:
-        """Return the id of the secret that gets the password."""
-        place, given = self._args.place, self._wanted.password.secret
-        if given:
-            return pulumi.Output.from_input(place.regional(given))
-        name = f"{self._args.wanted.name}-database-password"
+    def _secret_id(self) -> pulumi.Output[str]:
+        """Return the ID of the secret that holds the password."""
+        place, existing_id = self._args.place, self._settings.password.secret
+        if existing_id:
+            return pulumi.Output.from_input(place.regional(existing_id))
+        name = f"{self._args.settings.name}-database-password"
         return secrets.Secret("password", name=name, project_id=place.project, region=place.region, opts=self._child).id
 
     def _user(self, instance: databases.Instance, secret: pulumi.Output[str]) -> pulumi.Resource:
-        """Give the password to the user and then to the secret; return what the secret has."""
-        name, keeper = self._wanted.user, pulumi.ResourceOptions(parent=self, provider=self._args.keeper)
-        password = Password("password", self._wanted.password.version, keeper).value
+        """Set the user's password, then store it in the secret. Return the secret version."""
+        name, options = self._settings.user, pulumi.ResourceOptions(parent=self, provider=self._args.password_provider)
+        password = Password("password", self._settings.password.version, options).value
         user = databases.User(
             name, instance_id=instance.id, name=name, password=password, region=self._region, opts=self._child
         )
-        after = self._with(depends_on=[user])
+        after = self._options(depends_on=[user])
         return secrets.Version("password", secret_id=secret, data=password, region=self._region, opts=after)
 
     def _privilege(self, instance: databases.Instance, after: pulumi.Resource) -> databases.Privilege:
-        """Let the user into a database, without which it can do nothing."""
-        name, user, region = self._wanted.name, self._wanted.user, self._region
-        kept = self._with(protect=True)
-        database = databases.Database(name, instance_id=instance.id, name=name, region=region, opts=kept)
+        """Create the database and grant the user access to it. A user has no access by default."""
+        name, user, region = self._settings.name, self._settings.user, self._region
+        protected = self._options(protect=True)
+        database = databases.Database(name, instance_id=instance.id, name=name, region=region, opts=protected)
         return databases.Privilege(
             user,
             instance_id=instance.id,
@@ -122,8 +123,8 @@ class Database(pulumi.ComponentResource):
             user_name=user,
             permission="all",
             region=region,
-            opts=self._with(protect=True, depends_on=[after]),
+            opts=self._options(protect=True, depends_on=[after]),
         )
 
-    def _with(self, **options: Any) -> pulumi.ResourceOptions:
+    def _options(self, **options: Any) -> pulumi.ResourceOptions:
         return pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(**options))

@@ -1,4 +1,4 @@
-"""A foundation on Scaleway: each part that the stack file names is made, or looked at where it exists."""
+"""The Foundation component, which creates each configured Scaleway resource or reads an existing one."""
 
 from functools import partial
 from typing import Any
@@ -21,27 +21,28 @@ from .database import Database, DatabaseArgs
 
 
 class Guard(pulumi.CustomResource):
-    """Goes before what a cluster needs of a foundation, and not while one stands on it."""
+    """Blocks deleting the foundation's network and gateway while a cluster uses them. It is deleted before them."""
 
     network: pulumi.Output[str]
-    """The id of that network. Whoever takes it from here goes before the guard."""
+    """The ID of the network. A resource that takes the ID from here is deleted before the guard."""
 
     def __init__(
         self, name: str, network: pulumi.Input[str], gateway: pulumi.Input[str] | None, opts: pulumi.ResourceOptions
     ) -> None:
-        """Take what ``foundation_guard`` describes: the network, and its way out where there is one."""
+        """The properties are defined in ``talos_stacks.lifecycle.foundation_guard``."""
         super().__init__(f"{PACKAGE}:index:Guard", name, {"network": network, "gateway": gateway}, opts)
 
 
 class Foundation(pulumi.ComponentResource):
-    """Owns a private network with its gateway, a database, buckets, a registry namespace and secrets, as far as they
-    are wanted. Database and buckets are protected, with what they depend on.
+    """A private network with its gateway, a database, buckets, a registry namespace and secrets. Each is optional.
+
+    The database and the buckets are protected, and so are the resources that they depend on.
     """
 
     outputs: pulumi.Output[dict[str, Any]]
-    """What ``foundation.Outputs`` of the topology has."""
+    """The values of ``foundation.Outputs``. Export them as ``foundation``, where other stacks read them."""
     ground: Ground | None = None
-    """What a cluster stands on, where there is a private network."""
+    """The network for a cluster, or None if the foundation has no private network."""
 
     def __init__(
         self,
@@ -53,101 +54,111 @@ class Foundation(pulumi.ComponentResource):
     ) -> None:
         """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
         super().__init__("talos-stacks:scaleway:Foundation", name, None, opts)
-        self._wanted, self._place = wanted, Place(wanted.project, wanted.region, wanted.zone)
+        self._settings, self._place = wanted, Place(wanted.project, wanted.region, wanted.zone)
         config = config or default_config()
         self._keys = Keys("keys", self._place, config, pulumi.ResourceOptions(parent=self))
         self._child = pulumi.ResourceOptions(parent=self, provider=provider(name, self._place, config, self))
-        self._kept = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(protect=True))
-        told = {"project": wanted.project, "region": wanted.region} | self._inside() | self._beside()
-        self.outputs = pulumi.Output.all(**told).apply(partial(_checked, wanted))
+        self._protected = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(protect=True))
+        outputs = (
+            {"project": wanted.project, "region": wanted.region}
+            | self._create_private_resources()
+            | self._create_public_resources()
+        )
+        self.outputs = pulumi.Output.all(**outputs).apply(partial(_check_outputs, wanted))
         current_program().foundation = wanted, self.ground
         self.register_outputs({})
 
-    def _inside(self) -> dict[str, Any]:
-        """Make the private network and what is in it."""
-        wanted = self._wanted
-        if not wanted.network:
+    def _create_private_resources(self) -> dict[str, Any]:
+        """Create the private network with its gateway and database, and return their outputs."""
+        settings = self._settings
+        if not settings.network:
             return {}
-        network = self._network(wanted.network)
-        told: dict[str, Any] = {"network": {"id": network.id, "subnet": network.ipv4_subnet.subnet}}
-        parts: list[pulumi.Resource] = [network]
-        gateway = way = None
-        if wanted.gateway:
-            gateway, way = self._gateway(wanted.gateway, network)
-            parts.append(way)
-            inside = wanted.gateway.inside
-            told["gateway"] = {"id": gateway, "address": str(wanted.gateway.address), "inside": inside and str(inside)}
-        if wanted.database:
-            database = Database("database", DatabaseArgs(wanted, self._place, network.id, self._keys), self._child)
-            parts.append(database.last)
-            told["database"] = database.told
-        options = pulumi.ResourceOptions(parent=self, provider=self._keys, depends_on=parts)
-        self.ground = Ground(Guard("guard", network.id, way.id if way else None, options).network, gateway)
-        return told
+        network = self._network(settings.network)
+        outputs: dict[str, Any] = {"network": {"id": network.id, "subnet": network.ipv4_subnet.subnet}}
+        guarded: list[pulumi.Resource] = [network]
+        gateway = attachment = None
+        if settings.gateway:
+            gateway, attachment = self._gateway(settings.gateway, network)
+            guarded.append(attachment)
+            inside = settings.gateway.inside
+            outputs["gateway"] = {
+                "id": gateway,
+                "address": str(settings.gateway.address),
+                "inside": inside and str(inside),
+            }
+        if settings.database:
+            database = Database("database", DatabaseArgs(settings, self._place, network.id, self._keys), self._child)
+            guarded.append(database.last_resource)
+            outputs["database"] = database.outputs
+        options = pulumi.ResourceOptions(parent=self, provider=self._keys, depends_on=guarded)
+        self.ground = Ground(
+            Guard("guard", network.id, attachment.id if attachment else None, options).network, gateway
+        )
+        return outputs
 
-    def _network(self, wanted: foundation.PrivateNetwork) -> vpc.PrivateNetwork:
-        """Return the network. It is protected from edits: another subnet would be another network."""
-        if wanted.id:
-            return vpc.PrivateNetwork.get("network", self._place.regional(wanted.id), opts=self._child)
-        return private_network(self._wanted.name, wanted.subnet, wanted.vpc, self._place, self._kept)
+    def _network(self, settings: foundation.PrivateNetwork) -> vpc.PrivateNetwork:
+        """Return the network. It is protected, because changing the subnet would replace it."""
+        if settings.id:
+            return vpc.PrivateNetwork.get("network", self._place.regional(settings.id), opts=self._child)
+        return private_network(self._settings.name, settings.subnet, settings.vpc, self._place, self._protected)
 
     def _gateway(
-        self, wanted: foundation.PublicGateway, network: vpc.PrivateNetwork
+        self, settings: foundation.PublicGateway, network: vpc.PrivateNetwork
     ) -> tuple[pulumi.Output[str], pulumi.CustomResource]:
-        """Return the id of the gateway, and what has to be there for machines to get out by it."""
+        """Return the gateway's ID, and the resource that machines need for outbound traffic."""
         place = self._place
-        if wanted.id:
-            gateway = vpc.PublicGateway.get("gateway", place.zoned(wanted.id), opts=self._child)
+        if settings.id:
+            gateway = vpc.PublicGateway.get("gateway", place.zoned(settings.id), opts=self._child)
         else:
-            assert wanted.ip  # noqa: S101 - a rule wants it for one that is made
-            gateway = public_gateway(self._wanted.name, wanted.ip, wanted.type, place, self._child)
-        if not wanted.inside:
+            assert settings.ip  # noqa: S101 - validation requires it for a new gateway
+            gateway = public_gateway(self._settings.name, settings.ip, settings.type, place, self._child)
+        if not settings.inside:
             return gateway.id, gateway
-        way = way_out(gateway.id, Network(network.id, place), wanted.inside, self._child)
-        return way.gateway_id, way
+        attachment = way_out(gateway.id, Network(network.id, place), settings.inside, self._child)
+        return attachment.gateway_id, attachment
 
-    def _beside(self) -> dict[str, Any]:
-        """Make what is reached over the Internet, with keys."""
-        wanted, place = self._wanted, self._place
-        told: dict[str, Any] = {
-            "buckets": {key: self._bucket(key, bucket).name for key, bucket in wanted.buckets.items()},
-            "secrets": {key: self._secret(key, secret).id for key, secret in wanted.secrets.items()},
+    def _create_public_resources(self) -> dict[str, Any]:
+        """Create the resources outside the private network, which need API keys, and return their outputs."""
+        settings, place = self._settings, self._place
+        outputs: dict[str, Any] = {
+            "buckets": {key: self._bucket(key, bucket).name for key, bucket in settings.buckets.items()},
+            "secrets": {key: self._secret(key, secret).id for key, secret in settings.secrets.items()},
         }
-        if wanted.registry and wanted.registry.id:
-            namespace = registry.Namespace.get("registry", place.regional(wanted.registry.id), opts=self._child)
-            told["registry"] = namespace.endpoint
-        elif wanted.registry:
-            name = f"{wanted.name}-{wanted.project[:8]}"
-            told["registry"] = registry.Namespace(
+        if settings.registry and settings.registry.id:
+            namespace = registry.Namespace.get("registry", place.regional(settings.registry.id), opts=self._child)
+            outputs["registry"] = namespace.endpoint
+        elif settings.registry:
+            name = f"{settings.name}-{settings.project[:8]}"
+            outputs["registry"] = registry.Namespace(
                 "registry", name=name, is_public=False, project_id=place.project, region=place.region, opts=self._child
             ).endpoint
-        return told
+        return outputs
 
-    def _bucket(self, key: str, wanted: foundation.Bucket) -> storage.Bucket:
+    def _bucket(self, key: str, settings: foundation.Bucket) -> storage.Bucket:
         place = self._place
-        if wanted.id:
-            return storage.Bucket.get(key, place.regional(wanted.id), opts=self._child)
+        if settings.id:
+            return storage.Bucket.get(key, place.regional(settings.id), opts=self._child)
         return storage.Bucket(
             key,
-            name=f"{self._wanted.name}-{key}-{place.project[:8]}",
-            versioning=storage.BucketVersioningArgs(enabled=wanted.versioning),
+            name=f"{self._settings.name}-{key}-{place.project[:8]}",
+            versioning=storage.BucketVersioningArgs(enabled=settings.versioning),
             project_id=place.project,
             region=place.region,
-            opts=self._kept,
+            opts=self._protected,
         )
 
-    def _secret(self, key: str, wanted: foundation.SecretContainer) -> secrets.Secret:
+    def _secret(self, key: str, settings: foundation.SecretContainer) -> secrets.Secret:
         place = self._place
-        if wanted.id:
-            return secrets.Secret.get(key, place.regional(wanted.id), opts=self._child)
-        name = f"{self._wanted.name}-{key}"
+        if settings.id:
+            return secrets.Secret.get(key, place.regional(settings.id), opts=self._child)
+        name = f"{self._settings.name}-{key}"
         return secrets.Secret(key, name=name, project_id=place.project, region=place.region, opts=self._child)
 
 
-def _checked(wanted: foundation.Foundation, told: dict[str, Any]) -> dict[str, Any]:
-    """Return what the stack tells; raise ``pulumi.RunError`` where a part that exists is not what the file says."""
+def _check_outputs(settings: foundation.Foundation, outputs: dict[str, Any]) -> dict[str, Any]:
+    """Return the outputs. Raise ``pulumi.RunError`` if an existing resource does not match the stack file."""
     try:
-        foundation.check_outputs(wanted, told)
+        foundation.check_outputs(settings, outputs)
     except TopologyError as error:
         raise refuse(error.lines) from None
-    return told
+    return outputs

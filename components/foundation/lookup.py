@@ -1,4 +1,4 @@
-"""The foundation that a stack file describes, and the one that a cluster stands on: its own, or another stack's."""
+"""Load this stack's foundation, and find the foundation that a cluster depends on, which may be another stack's."""
 
 import os
 
@@ -23,32 +23,32 @@ from ..registry import current_program
 
 
 def settings_in(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:
-    """Return the foundation that is wanted, where nothing is wrong with it, and everything that is."""
+    """Return the foundation's settings, or None if they are invalid, together with all errors."""
     try:
-        found = load_foundation(described(config, "foundation"))
+        settings = load_foundation(described(config, "foundation"))
     except TopologyError as error:
         return None, list(error.lines)
-    place = Place(found.project, found.region, found.zone)
-    lacks = missing_secrets(config, dict.fromkeys(SECRETS, "platform scaleway"))
-    return found, [*lacks, *contradictions(shell(place), os.environ)]
+    place = Place(settings.project, settings.region, settings.zone)
+    secret_errors = missing_secrets(config, dict.fromkeys(SECRETS, "platform scaleway"))
+    return settings, [*secret_errors, *contradictions(shell(place), os.environ)]
 
 
 async def look_at(topology: Topology, own: Foundation | None) -> Outputs | None:
-    """Look whether a cluster fits its foundation, before anything is made. ``own`` is what this stack file wants.
+    """Check that a cluster fits its foundation. ``own`` is the foundation of this stack, if it has one.
 
-    Returns what another stack tells of its foundation, None where it is this stack's. Raises ``pulumi.RunError`` with
-    everything that does not fit.
+    Returns the foundation's outputs if it belongs to another stack, and otherwise None. Raises ``pulumi.RunError`` with
+    all mismatches.
     """
     stack = str(topology.platform.stands_on)
-    told = await _told_by(stack) if stack != pulumi.get_stack() else None
-    ground = told or own
-    if ground is None:
-        cure = "write talos-stacks:foundation too, or name another stack"
+    outputs = await _read_stack_outputs(stack) if stack != pulumi.get_stack() else None
+    foundation = outputs or own
+    if foundation is None:
+        cure = "add talos-stacks:foundation to the stack file, or name another stack"
         missing = Finding.at(("platform", "foundation"), stack, "is this stack, which has no foundation", cure)
         raise refuse([str(missing)])
-    if found := list(misplaced(topology, ground)):
-        raise refuse(map(str, found))
-    return told
+    if mismatches := list(misplaced(topology, foundation)):
+        raise refuse(map(str, mismatches))
+    return outputs
 
 
 async def find_network(topology: Topology) -> Ground | None:
@@ -60,9 +60,9 @@ async def find_network(topology: Topology) -> Ground | None:
     return network
 
 
-async def _told_by(stack: str) -> Outputs:
-    whole = f"{pulumi.get_organization()}/{pulumi.get_project()}/{stack}"
-    raw = await pulumi.StackReference(stack, whole).get_output(OUTPUT).future()
+async def _read_stack_outputs(stack: str) -> Outputs:
+    qualified_name = f"{pulumi.get_organization()}/{pulumi.get_project()}/{stack}"
+    raw = await pulumi.StackReference(stack, qualified_name).get_output(OUTPUT).future()
     try:
         return read_outputs(raw, stack)
     except TopologyError as error:

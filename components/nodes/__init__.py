@@ -1,4 +1,4 @@
-"""The platforms. Each module has the same two classes, ``Platform`` and ``Node``, and one table of its environment."""
+"""Machine provisioning, with one module per platform. Each implements ``base.PlatformModule``."""
 
 from collections.abc import Callable, Mapping
 
@@ -35,5 +35,5 @@ PLATFORMS: Mapping[str, Callable[[], PlatformModule]] = {
     "proxmox": _proxmox,
     "scaleway": _scaleway,
 }
-"""The only switch between platforms: ``platform.kind`` of the stack file to its module, which is imported when it is
-asked for: the SDK of a platform is large, and no other platform needs it."""
+"""Maps ``platform.kind`` to a function that imports the platform's module. The platform SDKs are large, so a program
+loads only the one it needs. No other code in this package branches on the platform."""

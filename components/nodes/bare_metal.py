@@ -1,4 +1,4 @@
-"""Machines that somebody else racked and booted from the image of their schematic."""
+"""Bare metal: machines that the user has already booted from the image of their schematic."""
 
 from collections.abc import Iterable, Mapping
 
@@ -16,32 +16,28 @@ WORDS = Words(
 )
 
 
-def disks(topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
-    """The disks are whatever is in the machine."""
+def disks(topology: Topology, node: NodeModel, get_outputs: Known) -> Iterable[Disk]:
+    """Return no disks: the stack file does not set the size of a physical disk."""
     return ()
 
 
 def environment(topology: Topology) -> Mapping[str, str | None]:
-    """Bare metal has no provider, so no variable can contradict the stack."""
+    """Return no variables: bare metal has no provider."""
     return {}
 
 
 class Platform(pulumi.ComponentResource):
-    """Owns nothing: the machines boot an image of their schematic from a stick, by PXE or by hand."""
+    """Has no child resources. The user boots the machines, for example from USB or over PXE."""
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Wait for the schematics, so that their images are there to boot."""
+        """Wait for the schematics, because the Image Factory serves their images only after registration."""
         super().__init__("talos-stacks:bare-metal:Platform", name, None, opts)
         self.register_outputs({"schematics": list(args.registered.values())})
 
 
 class Node(NodeComponent):
-    """Owns nothing: the machine waits in maintenance mode at the address the topology says.
-
-    It registers no outputs, as it has none: docs/adr/0008.
-    """
+    """A machine that waits in maintenance mode at its address. It has no child resources or outputs (docs/adr/0008)."""
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Take the machine at its address."""
         super().__init__("talos-stacks:bare-metal:Node", name, None, opts)
         self.provisioned = ProvisionedNode(name, str(args.node.address), resources=(), component=self)

@@ -1,4 +1,4 @@
-"""What every platform module offers, so that the assembly needs no branch."""
+"""The interface that every platform implements, so that ``Cluster`` does not depend on the platform."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ from .imports import Adoption
 
 @dataclass(frozen=True)
 class Ground:
-    """What a cluster needs of its foundation: the ids of the private network and of the public gateway, if any."""
+    """The IDs of a foundation's private network and of its public gateway, if it has one."""
 
     network: pulumi.Input[str]
     gateway: pulumi.Input[str] | None
@@ -24,102 +24,111 @@ class Ground:
 
 @dataclass(frozen=True)
 class PlatformArgs:
-    """``schematics``: the id of each node's schematic; ``registered``: the factory's answer for each id; ``state``: the
-    resources that the last run left; ``ground``: what they are in, where that is a foundation's."""
+    """The arguments of a platform's ``Platform`` component."""
 
     topology: Topology
     schematics: Mapping[str, str]
+    """The schematic ID of each node, by node name."""
     registered: Mapping[str, pulumi.Output[str]]
+    """The ID that the Image Factory returned for each schematic ID."""
     config: pulumi.Config
+    """The config namespace with the platform's credentials."""
     state: Sequence[Mapping[str, Any]] = ()
+    """The cluster's resources in the Pulumi state."""
     ground: Ground | None = None
+    """The foundation's network, if the cluster uses one."""
 
 
 @dataclass(frozen=True)
 class NodeArgs:
-    """``platform`` is the ``Platform`` of the same module; ``gates`` belong on the resource that
-    reboots the machine, which has the node's name. ``protected``: it must not be deleted, as nothing would take it out
-    of the cluster before. ``adoption`` is asked where it may be there already. ``providers`` are those of what stands
-    on the machine: that goes before the machine is replaced, so what is replaced depends on them. ``before`` is what
-    must have gone for its address to be free."""
+    """The arguments of a platform's ``Node`` component."""
 
     topology: Topology
     node: NodeModel
     platform: Any
+    """The ``Platform`` component of the same module."""
     protected: bool
+    """Whether to protect the machine, because no Membership would remove it from the cluster before its deletion."""
     gates: pulumi.ResourceHookBinding
+    """The hooks for the resource whose update reboots the machine. That resource must have the node's name."""
     adoption: Adoption
+    """Imports the resources that existed before the stack."""
     providers: Sequence[pulumi.ProviderResource]
+    """The providers of the resources that use the machine. Pulumi deletes those resources before it replaces the
+    machine, so the machine must depend on their providers."""
     before: Sequence[pulumi.Input[pulumi.Resource]] = ()
+    """The removals of kubeadm nodes that must finish to free the machine's address."""
 
 
 @dataclass(frozen=True)
 class ProvisionedNode:
-    """A machine that waits for its configuration, as the later steps take it."""
+    """A provisioned machine that is waiting for its machine config."""
 
     name: str
     address: pulumi.Input[str]
-    """Where it is reached: the topology's address, or the one that the platform gave it."""
+    """The address from the topology, or the one that the platform assigned."""
     resources: Sequence[pulumi.Resource]
-    """What it is made of: where one of these is replaced, the machine is a new one, without a configuration."""
+    """The machine's resources. Replacing any of them results in a new, unconfigured machine."""
     component: pulumi.Resource
-    """It is there when all of it is."""
+    """The ``Node`` component. Depending on it waits for all the machine's resources."""
 
 
 Known = Callable[[str, str], Mapping[str, Any]]
-"""Returns what the last run left of a resource, by its type, as `Server`, and name; nothing where there was none."""
+"""Returns a resource's outputs in the state by kind (such as ``Server``) and name; empty for a new resource."""
 
 
 @dataclass(frozen=True)
 class Disk:
-    """A disk of a machine, which grows where it is and never shrinks."""
+    """A disk that can grow in place but cannot shrink."""
 
     place: Path
-    """Where the stack file says its size."""
+    """The location of its size in the stack file."""
     wanted: int
     has: float | None
-    """Its size on record, in the same unit; None where it is not there yet."""
+    """The size in the state, in the same unit, or None for a new disk."""
 
 
 def patience(topology: Topology) -> pulumi.CustomTimeouts:
-    """Return how long the platform may take to make, change or delete a machine: as long as every other wait."""
+    """Return the timeouts for creating, updating and deleting a machine, which all equal ``rollout.timeout``."""
     seconds = f"{topology.rollout.timeout}s"
     return pulumi.CustomTimeouts(create=seconds, update=seconds, delete=seconds)
 
 
 class NodeComponent(pulumi.ComponentResource):
-    """A machine of any platform, up to the point where it waits for its configuration."""
+    """The base class of each platform's ``Node``, which provisions one machine without configuring it."""
 
     provisioned: ProvisionedNode
     _child: pulumi.ResourceOptions
-    """What all resources of the machine have in common."""
+    """The options that all child resources share."""
 
-    def _with(self, adopted: pulumi.ResourceOptions | None = None, **options: object) -> pulumi.ResourceOptions:
-        """Return the options of one of them; ``adopted`` are those that import it."""
-        own = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(**options))  # type: ignore[arg-type]
-        return pulumi.ResourceOptions.merge(own, adopted)
+    def _options(
+        self, import_options: pulumi.ResourceOptions | None = None, **options: object
+    ) -> pulumi.ResourceOptions:
+        """Return the options of a child resource, merged with ``import_options`` from ``Adoption.options``."""
+        merged = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(**options))  # type: ignore[arg-type]
+        return pulumi.ResourceOptions.merge(merged, import_options)
 
 
 class PlatformModule(Protocol):
-    """One module of ``components/nodes``."""
+    """The members of a platform module."""
 
     @property
     def WORDS(self) -> Words:  # noqa: N802
-        """What becomes of a machine whose entry is edited."""
+        """Message fragments that describe what changing a node does to its machine."""
 
     @property
     def Platform(self) -> Callable[[str, PlatformArgs, pulumi.ResourceOptions], pulumi.ComponentResource]:  # noqa: N802
-        """What the nodes of a cluster share: the provider, the boot images."""
+        """The component for resources that all nodes share, such as the provider and the boot images."""
 
     @property
     def Node(self) -> Callable[[str, NodeArgs, pulumi.ResourceOptions], NodeComponent]:  # noqa: N802
-        """One machine, up to the point where it waits for its configuration."""
+        """The component that provisions one machine."""
 
-    def disks(self, topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
-        """Return the disks of a machine whose size the stack file says."""
+    def disks(self, topology: Topology, node: NodeModel, get_outputs: Known) -> Iterable[Disk]:
+        """Return the disks of a machine whose size the stack file sets."""
 
     def environment(self, topology: Topology) -> Mapping[str, str | None]:
-        """Return the variables that the provider would read: the value the stack gives it, None where it gives none."""
+        """Return the provider's environment variables, each with the value that the stack file implies, or None."""
 
 
 @runtime_checkable
@@ -136,12 +145,12 @@ class HasProvider(Protocol):
 
 @runtime_checkable
 class StopsMachines(Protocol):
-    """What a module has besides, on a platform where machines are stopped that this program did not make."""
+    """A platform module whose cloud API can stop the machines of a kubeadm cluster."""
 
     def cloud(self, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
-        """Return where they may be stopped, for the provider; None for nowhere."""
+        """Return the cloud connection settings for the talos-lifecycle provider, or None if it needs none."""
 
 
 def cloud_of(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
-    """Return where machines that this program did not make may be stopped, for its provider; None for nowhere."""
+    """Return the cloud connection settings for stopping kubeadm machines, or None if there are none."""
     return module.cloud(topology, config) if isinstance(module, StopsMachines) else None

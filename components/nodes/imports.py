@@ -1,4 +1,4 @@
-"""Machines and volumes that were there before the stack, which takes them over as they are: docs/adr/0057."""
+"""Import existing machines and volumes into the stack without changing them (docs/adr/0057)."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -8,113 +8,121 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import Finding, Path
+from talos_stacks.pulumi_state import resource_kind, resource_name
 
 _DEFAULTS = "__defaults"
-"""What a provider notes among the inputs, for itself."""
+"""An input that providers add for their own bookkeeping."""
 
 
 class Adoption:
-    """Knows what is in the state already, and lets nothing change what is adopted."""
+    """Imports resources that have ``adopt`` in the stack file, and rejects changes to them while that key is set."""
 
     def __init__(self, state: Sequence[Mapping[str, Any]]) -> None:
-        """Begin with the resources that the last run left."""
-        self._known = {
-            (each["type"].rpartition(":")[2], each["urn"].rpartition("::")[2]): each.get("inputs") or {}
-            for each in state
+        self._state_inputs = {
+            (resource_kind(resource), resource_name(resource)): resource.get("inputs") or {} for resource in state
         }
-        self._refused: list[str] = []
+        self._errors: list[str] = []
 
-    def options(self, kind: str, name: str, identity: str | None, unread: Sequence[str] = ()) -> pulumi.ResourceOptions:
-        """Return the options that import a resource, if it has an id and is not in the state yet.
+    def options(
+        self, kind: str, name: str, import_id: str | None, unreadable: Sequence[str] = ()
+    ) -> pulumi.ResourceOptions:
+        """Return the options that import a resource if it has an ``import_id`` and is not in the state yet.
 
-        The engine would take one that is there for another if its id is written differently, and delete the first.
-        ``unread`` are inputs that the provider cannot ask for, so that they would always differ: they stay ignored.
+        For a resource in the state, Pulumi would treat a differently formatted ID as another resource and delete the
+        first. ``unreadable`` lists inputs that the provider cannot read back. They would always differ, so they stay
+        ignored after the import.
         """
-        if (known := self._known.get((kind, name))) is not None:
-            return pulumi.ResourceOptions(ignore_changes=[each for each in unread if not _has(known, each)])
-        if identity is None:
+        if (inputs := self._state_inputs.get((kind, name))) is not None:
+            return pulumi.ResourceOptions(ignore_changes=[path for path in unreadable if not _has_value(inputs, path)])
+        if import_id is None:
             return pulumi.ResourceOptions()
-        # What is protected is not replaced, whatever the provider finds different.
-        return pulumi.ResourceOptions(import_=identity, protect=True, ignore_changes=list(unread))
+        # Protection prevents a replacement, whatever differences the provider finds.
+        return pulumi.ResourceOptions(import_=import_id, protect=True, ignore_changes=list(unreadable))
 
     def gates(
         self,
         name: str,
-        place: Path,
+        location: Path,
         keys: Mapping[str, Path],
-        unnoticed: Collection[str],
-        around: pulumi.ResourceHookBinding | None = None,
+        harmless: Collection[str],
+        other_hooks: pulumi.ResourceHookBinding | None = None,
     ) -> pulumi.ResourceHookBinding:
-        """Return the gates around a change of what is adopted, which refuse it: in a preview already.
+        """Return hooks that reject any update of an imported resource, in previews too.
 
-        ``place`` is where the stack file has it, and ``keys`` say where each property is, below that or from
-        ``platform`` on; ``unnoticed`` are those that may change, as the machine does not notice. ``around`` are the
-        gates that it has anyway.
+        Args:
+            name: The resource's name.
+            location: The resource's location in the stack file.
+            keys: The stack file key of each input, relative to ``location`` unless it starts with ``platform``.
+            harmless: The inputs that may change, because they do not affect the running machine.
+            other_hooks: The hooks that the resource has in any case.
         """
 
-        async def refuse(args: pulumi.ResourceHookArgs) -> None:
-            found = [str(each) for each in refused(name, place, args, keys, unnoticed)]
-            self._refused += found
-            if found and not pulumi.runtime.is_dry_run():
-                raise self._error(found)
+        async def reject_changes(args: pulumi.ResourceHookArgs) -> None:
+            errors = [str(finding) for finding in refused(name, location, args, keys, harmless)]
+            self._errors += errors
+            if errors and not pulumi.runtime.is_dry_run():
+                raise self._error(errors)
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
-        hook = pulumi.ResourceHook(f"{name} is adopted as it is", refuse, options)
-        return first_asked(hook, around or pulumi.ResourceHookBinding())
+        hook = pulumi.ResourceHook(f"{name} is adopted as it is", reject_changes, options)
+        return first_asked(hook, other_hooks or pulumi.ResourceHookBinding())
 
     def end(self, machines: Iterable[pulumi.Resource]) -> None:
-        """End a preview with everything that was refused, as soon as it has seen all machines."""
+        """Fail a preview with all rejected changes, once Pulumi has diffed every machine."""
 
-        def look(_: object) -> None:
-            if self._refused:
-                raise self._error(self._refused)
+        def raise_errors(_: object) -> None:
+            if self._errors:
+                raise self._error(self._errors)
 
         if pulumi.runtime.is_dry_run():
-            pulumi.Output.all(*(machine.urn for machine in machines)).apply(look)
+            pulumi.Output.all(*(machine.urn for machine in machines)).apply(raise_errors)
 
     @staticmethod
-    def _error(found: Iterable[str]) -> pulumi.RunError:
-        lines = (f"  {line}" for line in dict.fromkeys(found))
-        return pulumi.RunError("\n".join(["machines are adopted as they are, and these would be changed", *lines]))
+    def _error(errors: Iterable[str]) -> pulumi.RunError:
+        lines = (f"  {line}" for line in dict.fromkeys(errors))
+        return pulumi.RunError("\n".join(["imported machines must not change, but the stack file differs:", *lines]))
 
 
 def refused(
-    name: str, place: Path, args: pulumi.ResourceHookArgs, keys: Mapping[str, Path], unnoticed: Collection[str]
+    name: str, location: Path, args: pulumi.ResourceHookArgs, keys: Mapping[str, Path], harmless: Collection[str]
 ) -> Iterator[Finding]:
-    """Yield everything that would change what is adopted; the arguments are those of ``Adoption.gates``."""
-    for path, has, wanted in differences(args.old_inputs, args.new_inputs):
-        if path[0] not in unnoticed:
-            key = _key(".".join(path), keys)
-            within = () if key[:1] == ("platform",) else place
-            what = f" as {'.'.join(path)}" if key in {("adopt",), ("image",)} else ""
-            message = f"is not what {name} has{what}: {_shown(has)}"
-            cure = "write what it has; once it is adopted, take `adopt` out to change it"
-            yield Finding.at((*within, *key), _shown(wanted), message, cure)
+    """Yield an error for each change to an imported resource. ``Adoption.gates`` describes the arguments."""
+    for path, old_value, new_value in differences(args.old_inputs, args.new_inputs):
+        if path[0] not in harmless:
+            key = _stack_file_key(".".join(path), keys)
+            base = () if key[:1] == ("platform",) else location
+            input_name = f" for {'.'.join(path)}" if key in {("adopt",), ("image",)} else ""
+            message = f"does not match {name}, which has {_format_value(old_value)}{input_name}"
+            cure = "use the existing value; to change it, remove `adopt` after the import"
+            yield Finding.at((*base, *key), _format_value(new_value), message, cure)
 
 
-def first_asked(hook: pulumi.ResourceHook, gates: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
-    """Return the gates around a change of a machine, with ``hook`` before the first."""
+def first_asked(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
+    """Return a machine's hooks with ``hook`` added as the first ``before_update`` hook."""
     return pulumi.ResourceHookBinding(
-        before_update=[hook, *(gates.before_update or ())], after_update=gates.after_update, on_error=gates.on_error
+        before_update=[hook, *(hooks.before_update or ())], after_update=hooks.after_update, on_error=hooks.on_error
     )
 
 
 def differences(old: Any, new: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
-    """Yield what is wanted and is not there, or is there and is missing in a list; nothing, no and 0 are the same."""
+    """Yield the path, old value and new value of each changed input.
+
+    A key that only ``old`` has is ignored, but a removed list item is not. None, False and 0 count as equal.
+    """
     if isinstance(new, Mapping):
-        known = old if isinstance(old, Mapping) else {}
+        old_inputs = old if isinstance(old, Mapping) else {}
         for key, value in new.items():
             if key != _DEFAULTS:
-                yield from differences(known.get(key), value, (*path, key))
+                yield from differences(old_inputs.get(key), value, (*path, key))
     elif isinstance(new, list):
-        for index, (has, wanted) in enumerate(zip_longest(old if isinstance(old, list) else [], new)):
-            yield from differences(has, wanted, (*path, str(index)))
+        for index, (old_value, new_value) in enumerate(zip_longest(old if isinstance(old, list) else [], new)):
+            yield from differences(old_value, new_value, (*path, str(index)))
     elif (old or None) != (new or None):
         yield path, old, new
 
 
-def _has(inputs: Any, path: str) -> bool:
-    """Whether there is something at a path such as ``networks[0].port``."""
+def _has_value(inputs: Any, path: str) -> bool:
+    """Return whether the inputs have a value at a path such as ``networks[0].port``."""
     for step in re.findall(r"\w+", path):
         if isinstance(inputs, list):
             inputs = inputs[int(step)] if int(step) < len(inputs) else None
@@ -123,14 +131,14 @@ def _has(inputs: Any, path: str) -> bool:
     return inputs is not None
 
 
-def _key(path: str, keys: Mapping[str, Path]) -> Path:
-    """Return the place of the longest beginning that has one."""
-    known = [each for each in keys if f"{path}.".startswith(f"{each}.")]
-    return keys[max(known, key=len)] if known else ("adopt",)
+def _stack_file_key(path: str, keys: Mapping[str, Path]) -> Path:
+    """Return the stack file key of the longest matching prefix of an input path."""
+    prefixes = [prefix for prefix in keys if f"{path}.".startswith(f"{prefix}.")]
+    return keys[max(prefixes, key=len)] if prefixes else ("adopt",)
 
 
-def _shown(value: Any) -> object:
-    """Return a value as a message has it."""
-    if isinstance(value, float):  # numbers travel as such
+def _format_value(value: Any) -> object:
+    """Format an input value for an error message."""
+    if isinstance(value, float):  # Pulumi passes every number as a float
         return int(value) if value.is_integer() else value
-    return value if value and isinstance(value, str | int) else "something else" if value else "nothing"
+    return value if value and isinstance(value, str | int) else "a different value" if value else "no value"

@@ -1,4 +1,4 @@
-"""Edits that reboot a machine which its platform has made: a preview shows no more of them than a property."""
+"""Warn about VM changes that cause a reboot. Pulumi's preview shows them only as a changed property."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -12,40 +12,41 @@ from talos_stacks.topology import Topology
 from ..changes.talos_upgrade import few_of, without_api
 from .imports import differences
 
-_GROWS = "size"
-"""Of a disk: that is done while the machine runs."""
+_DISK_SIZE = "size"
+"""The input for a disk's size. A disk grows without a reboot."""
 
 
 class Reboots:
-    """Looks at each change of a machine before it is made. A hook that fails stops nothing."""
+    """Collects the reboots that a preview's machine updates would cause. A failure of its hook is ignored."""
 
     def __init__(self, topology: Topology, causes: Mapping[str, str]) -> None:
-        """Nothing was said yet; ``causes`` are ``Words.reboots``."""
+        """``causes`` maps each machine input that needs a reboot to its stack file key."""
         self._topology = topology
         self._causes = causes
-        self._names: defaultdict[str, list[str]] = defaultdict(list)
+        self._nodes_by_key: defaultdict[str, list[str]] = defaultdict(list)
         options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-        self.hook = pulumi.ResourceHook("what reboots a machine", self._tell, options)
+        self.hook = pulumi.ResourceHook("what reboots a machine", self._record, options)
 
     def sum_up(self, machines: Iterable[pulumi.Resource]) -> None:
-        """Say at the end of a preview which key of the stack file reboots which machines."""
+        """At the end of a preview, warn which stack file keys reboot which machines."""
         if pulumi.runtime.is_dry_run():
-            pulumi.Output.all(*(each.urn for each in machines)).apply(lambda _: self._say())
+            pulumi.Output.all(*(machine.urn for machine in machines)).apply(lambda _: self._warn())
 
-    async def _tell(self, args: pulumi.ResourceHookArgs) -> None:
+    async def _record(self, args: pulumi.ResourceHookArgs) -> None:
         for key in rebooting(args.old_inputs, args.new_inputs, self._causes):
-            self._names[key].append(args.name)
+            self._nodes_by_key[key].append(args.name)
 
-    def _say(self) -> None:
-        for key, names in sorted(self._names.items()):
-            away = without_api(self._topology, names)
-            pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({few_of(sorted(names))}){away}")
+    def _warn(self) -> None:
+        for key, names in sorted(self._nodes_by_key.items()):
+            api_outage = without_api(self._topology, names)
+            pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({few_of(sorted(names))}){api_outage}")
 
 
 def rebooting(old: Any, new: Any, causes: Mapping[str, str]) -> set[str]:
-    """Return the keys of the stack file for which a machine is rebooted, of its inputs before and after."""
-    changed = [".".join(path) for path, _, _ in differences(old, new) if path[-1] != _GROWS]
-    found = (
-        max((each for each in causes if f"{path}.".startswith(f"{each}.")), key=len, default="") for path in changed
+    """Return the stack file keys that cause a reboot, given a machine's old and new inputs."""
+    changed = [".".join(path) for path, _, _ in differences(old, new) if path[-1] != _DISK_SIZE]
+    longest_prefixes = (
+        max((prefix for prefix in causes if f"{path}.".startswith(f"{prefix}.")), key=len, default="")
+        for path in changed
     )
-    return {causes[each] for each in found if each}
+    return {causes[prefix] for prefix in longest_prefixes if prefix}

@@ -1,4 +1,4 @@
-"""Servers of OpenStack, made from the Image Factory's openstack image: docs/adr/0042."""
+"""OpenStack servers that boot the Image Factory's openstack image (docs/adr/0042)."""
 
 from ...changes.analysis import Words
 from .node import Node

@@ -1,36 +1,36 @@
-"""What leads to the Kubernetes API: the VIP's port, a load balancer, a floating address."""
+"""The Kubernetes API endpoint: a port for the VIP or a load balancer, and an optional floating IP."""
 
 from dataclasses import dataclass
 
 import pulumi
 from pulumi_openstack import loadbalancer, networking
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.openstack.rules import balanced
-from talos_stacks.topology.topology import API_PORT
 
 from .network import Network
 from .provider import settings_of
 
-_IDLE = 10 * 60 * 1000
-"""Milliseconds before a silent connection is cut: the default of 50 seconds ends `kubectl exec` and `logs -f`."""
+_IDLE_TIMEOUT_MS = 10 * 60 * 1000
+"""The load balancer's idle timeout. The default of 50 seconds disconnects `kubectl exec` and `kubectl logs -f`."""
 
 
 @dataclass(frozen=True)
 class Entrance:
-    """``pool`` takes the control planes as members; None without a load balancer."""
+    """``pool`` is the ID of the load balancer pool for the control planes, or None without a load balancer."""
 
     pool: pulumi.Input[str] | None
 
 
 def entrance(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> Entrance:
-    """Make what the stack asks for."""
+    """Create the endpoint resources that the topology requires."""
     settings = settings_of(topology)
     port: pulumi.Input[str] | None = settings.vip_port
     pool: pulumi.Input[str] | None = settings.load_balancer_pool
-    routed = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=network.routed))
+    routed = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=network.after_routing))
     if topology.network.vip and not port:
-        port = _vip(topology, network, routed).id
+        port = _vip_port(topology, network, routed).id
     if settings.load_balancer:
         port, pool = _load_balancer(topology, network, opts)
     if settings.floating_address and port is not None:
@@ -40,8 +40,8 @@ def entrance(topology: Topology, network: Network, opts: pulumi.ResourceOptions)
     return Entrance(pool)
 
 
-def _vip(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> networking.Port:
-    """Nothing is ever on this port: it keeps the address, which the ports of the control planes may use."""
+def _vip_port(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> networking.Port:
+    """Create an unattached port that reserves the VIP. The control plane ports list it as an allowed address."""
     return networking.Port(
         "vip",
         name=f"{topology.name}-vip",
@@ -56,7 +56,7 @@ def _vip(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> 
 def _load_balancer(
     topology: Topology, network: Network, opts: pulumi.ResourceOptions
 ) -> tuple[pulumi.Output[str], pulumi.Output[str]]:
-    """TCP alone: the API servers end TLS themselves, and answer nobody who does not say who he is."""
+    """Balance and monitor plain TCP: the API servers terminate TLS and reject anonymous requests."""
     name, region, (address,) = f"{topology.name}-api", settings_of(topology).region, balanced(topology)
     balancer = loadbalancer.LoadBalancer(
         "api", name=name, region=region, vip_subnet_id=network.subnet, vip_address=str(address), opts=opts
@@ -67,9 +67,9 @@ def _load_balancer(
         region=region,
         loadbalancer_id=balancer.id,
         protocol="TCP",
-        protocol_port=topology.endpoint.port or API_PORT,
-        timeout_client_data=_IDLE,
-        timeout_member_data=_IDLE,
+        protocol_port=topology.endpoint.port or KUBERNETES_API_PORT,
+        timeout_client_data=_IDLE_TIMEOUT_MS,
+        timeout_member_data=_IDLE_TIMEOUT_MS,
         opts=opts,
     )
     pool = loadbalancer.Pool(

@@ -1,4 +1,4 @@
-"""The subnets that all servers are on, one for each family of IP: those that exist, or that are made with a router."""
+"""The nodes' network, with one subnet per IP family. It is either an existing network or a new one with a router."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,32 +14,34 @@ from .provider import settings_of
 
 @dataclass(frozen=True)
 class Network:
-    """Where ports are made; ``routed`` is there when the subnets have a way out."""
+    """The network in which ports are created."""
 
     id: pulumi.Input[str]
     subnets: Mapping[int, pulumi.Input[str]]
-    """By family of IP."""
+    """The subnet IDs by IP version."""
     routed: Sequence[pulumi.Resource] = ()
+    """The router interfaces that give new subnets external connectivity."""
 
     @property
     def subnet(self) -> pulumi.Input[str]:
-        """That of IPv4."""
+        """The ID of the IPv4 subnet."""
         return self.subnets[4]
 
     def fixed(self, addresses: Iterable[AnyAddress]) -> list[networking.PortFixedIpArgs]:
-        """Return what gives a port these addresses."""
+        """Return the fixed IP arguments that assign these addresses to a port."""
         return [
-            networking.PortFixedIpArgs(subnet_id=self.subnets[each.version], ip_address=str(each)) for each in addresses
+            networking.PortFixedIpArgs(subnet_id=self.subnets[address.version], ip_address=str(address))
+            for address in addresses
         ]
 
 
 def network(topology: Topology, opts: pulumi.ResourceOptions) -> Network:
-    """Return the network that the stack names, or make one."""
+    """Return the network that the topology names, or create one."""
     settings, region = settings_of(topology), settings_of(topology).region
     if settings.network:
-        known = {4: settings.network.subnet, 6: settings.network.ipv6_subnet}
-        return Network(settings.network.id, {family: subnet for family, subnet in known.items() if subnet})
-    made = networking.Network("network", name=topology.name, region=region, opts=opts)
+        subnet_ids = {4: settings.network.subnet, 6: settings.network.ipv6_subnet}
+        return Network(settings.network.id, {family: subnet for family, subnet in subnet_ids.items() if subnet})
+    created = networking.Network("network", name=topology.name, region=region, opts=opts)
     router = networking.Router(
         "router", name=topology.name, region=region, external_network_id=settings.external_network, opts=opts
     )
@@ -47,38 +49,38 @@ def network(topology: Topology, opts: pulumi.ResourceOptions) -> Network:
     routed = []
     for nodes in topology.network.nodes:
         family = "" if nodes.version == 4 else "-ipv6"
-        subnet = _subnet(f"subnet{family}", topology, nodes, made.id, opts)
+        subnet = _subnet(f"subnet{family}", topology, nodes, created.id, opts)
         subnets[nodes.version] = subnet.id
         routed.append(
             networking.RouterInterface(
                 f"router{family}", region=region, router_id=router.id, subnet_id=subnet.id, opts=opts
             )
         )
-    return Network(made.id, subnets, routed)
+    return Network(created.id, subnets, routed)
 
 
 def _subnet(
-    name: str, topology: Topology, nodes: AnyNetwork, network: pulumi.Input[str], opts: pulumi.ResourceOptions
+    name: str, topology: Topology, cidr: AnyNetwork, network: pulumi.Input[str], opts: pulumi.ResourceOptions
 ) -> networking.Subnet:
-    gateway = next(each for each in topology.network.gateways if each.version == nodes.version)
-    start, end = _pool(nodes, gateway)
+    gateway = next(address for address in topology.network.gateways if address.version == cidr.version)
+    start, end = _allocation_pool(cidr, gateway)
     return networking.Subnet(
         name,
         name=topology.name,
         region=settings_of(topology).region,
         network_id=network,
-        cidr=str(nodes),
-        ip_version=6 if nodes.version == 6 else None,
+        cidr=str(cidr),
+        ip_version=6 if cidr.version == 6 else None,
         gateway_ip=str(gateway),
         dns_nameservers=[str(server) for server in topology.network.nameservers],
-        # Servers read their addresses from the config drive; a DHCP server would take some for itself.
+        # Servers read their addresses from the config drive, and a DHCP server would take addresses for itself.
         enable_dhcp=False,
         allocation_pools=[networking.SubnetAllocationPoolArgs(start=str(start), end=str(end))],
         opts=opts,
     )
 
 
-def _pool(nodes: AnyNetwork, gateway: AnyAddress) -> tuple[AnyAddress, AnyAddress]:
-    """Where OpenStack takes addresses that nobody chose: the last quarter of the subnet without the gateway in it."""
-    quarter = [each for each in nodes.subnets(prefixlen_diff=2) if gateway not in each][-1]
+def _allocation_pool(cidr: AnyNetwork, gateway: AnyAddress) -> tuple[AnyAddress, AnyAddress]:
+    """Return the range for automatic allocation: the last quarter of the subnet that does not contain the gateway."""
+    quarter = [part for part in cidr.subnets(prefixlen_diff=2) if gateway not in part][-1]
     return quarter.network_address, quarter.broadcast_address - 1

@@ -1,4 +1,4 @@
-"""What the servers of a cluster share."""
+"""The OpenStack resources that all nodes share."""
 
 from collections.abc import Mapping
 
@@ -16,16 +16,15 @@ from .security import security_groups
 
 
 class Platform(pulumi.ComponentResource):
-    """Owns the provider, the network, the security groups, a server group for each role, what leads to the API, and
-    one boot image for each distinct schematic and version.
+    """The provider, network, security groups, server groups, API endpoint and boot images.
 
-    An image stays in the cloud when no server is made from it any more: volumes can be copies that still need it.
+    There is one server group per role, and one image per schematic and Talos version. An unused image stays in the
+    cloud, because volumes may be copy-on-write clones of it.
     """
 
     provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Upload each image once."""
         super().__init__("talos-stacks:openstack:Platform", name, None, opts)
         self._args, topology = args, args.topology
         self.provider = provider(name, settings_of(topology), args.config, self)
@@ -40,7 +39,7 @@ class Platform(pulumi.ComponentResource):
         self.register_outputs({"images": [image.id for image in self._images.values()]})
 
     def image(self, node: Node) -> images.Image:
-        """Return the boot image of a node; nodes with the same schematic share it."""
+        """Return a node's boot image, and upload it if no other node shares it."""
         boot, topology = self._disk_image(node), self._args.topology
         if boot.file_name not in self._images:
             registered = self._args.registered[self._args.schematics[node.name]]
@@ -50,12 +49,12 @@ class Platform(pulumi.ComponentResource):
                 region=settings_of(topology).region,
                 container_format="bare",
                 disk_format=boot.content_type,
-                # The factory serves an image of a schematic only after it was registered there.
+                # The Image Factory serves an image only after its schematic is registered.
                 image_source_url=registered.apply(lambda _: boot.url),
-                properties=_firmware(topology, node),
+                properties=_image_properties(topology, node),
                 opts=pulumi.ResourceOptions.merge(
                     self._child,
-                    # The cache is in the home folder of whoever runs this, and clouds add properties of their own.
+                    # The cache path is in the user's home folder, and clouds add properties of their own.
                     pulumi.ResourceOptions(retain_on_delete=True, ignore_changes=["imageCachePath", "properties"]),
                 ),
             )
@@ -89,8 +88,8 @@ def _server_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[
     }
 
 
-def _firmware(topology: Topology, node: Node) -> Mapping[str, str]:
-    """What Nova reads from an image: Talos starts with a BIOS too, but not signed, and not on ARM."""
+def _image_properties(topology: Topology, node: Node) -> Mapping[str, str]:
+    """Return the image properties for Nova. Talos boots with BIOS too, except with Secure Boot and on ARM."""
     agent = {"hw_qemu_guest_agent": "yes"} if topology.image_of(node).has("qemu-guest-agent") else {}
     if topology.image_of(node).secure_boot:
         return {**agent, "hw_firmware_type": "uefi", "hw_machine_type": "q35", "os_secure_boot": "required"}

@@ -1,4 +1,4 @@
-"""Who asks OpenStack, and where: the stack alone says it."""
+"""Configure the OpenStack provider from the stack file, never from the environment."""
 
 import json
 from collections.abc import Collection, Mapping
@@ -13,19 +13,20 @@ from ...providers import provider_of
 PROVIDER_PACKAGE = "openstack"
 SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
 
-_UNSAID = """
+_FORBIDDEN_VARIABLES = """
     CLOUD CLIENT_CONFIG_FILE TOKEN AUTH_TOKEN PASSWORD USER_ID PROJECT_ID TENANT_ID DOMAIN_ID DOMAIN_NAME DEFAULT_DOMAIN
     USER_DOMAIN_ID PROJECT_DOMAIN_ID APPLICATION_CREDENTIAL_NAME APPLICATION_CREDENTIAL_SECRET SYSTEM_SCOPE CACERT CERT
     KEY ENDPOINT_TYPE SWAUTH DELAYED_AUTH ALLOW_REAUTH IMAGE_ID IMAGE_NAME FLAVOR_ID FLAVOR_NAME POOL_NAME
 """
-"""What the provider, or the library under it, fills gaps from. With CLOUD it reads clouds.yaml and drops what it was
-given; without it, it reads no file."""
+"""``OS_*`` variables from which the provider or its client library fills in missing arguments.
+
+With ``OS_CLOUD`` set, the provider reads clouds.yaml and ignores its arguments. Otherwise it reads no file."""
 
 
 def environment(topology: Topology) -> Mapping[str, str | None]:
-    """Return what the provider would take from the shell where the stack says nothing."""
+    """Return the provider's environment variables, each with the value that the stack file implies, or None."""
     settings = settings_of(topology)
-    user, project, domain = _asking(settings)
+    user, project, domain = _user_identity(settings)
     return {
         "OS_AUTH_URL": settings.auth_url,
         "OS_REGION_NAME": settings.region,
@@ -37,7 +38,7 @@ def environment(topology: Topology) -> Mapping[str, str | None]:
         "OS_PROJECT_NAME": project,
         "OS_TENANT_NAME": project,
         "OS_PROJECT_DOMAIN_NAME": domain,
-        **{f"OS_{name}": None for name in _UNSAID.split()},
+        **{f"OS_{name}": None for name in _FORBIDDEN_VARIABLES.split()},
     }
 
 
@@ -53,7 +54,7 @@ def provider(
     if inherited := provider_of(parent, PROVIDER_PACKAGE):
         return inherited
     secret = config.require_secret(SECRET)
-    user, project, domain = _asking(settings)
+    user, project, domain = _user_identity(settings)
     return openstack.Provider(
         name,
         auth_url=settings.auth_url,
@@ -71,11 +72,11 @@ def provider(
 
 
 def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
-    """Return where the machines of a kubeadm cluster may be servers, and who asks, a secret; None without them."""
+    """Return the secret connection settings for stopping kubeadm servers, or None without a kubeadm cluster."""
     if topology.kubeadm is None:
         return None
     settings = settings_of(topology)
-    known = {
+    connection = {
         "auth_url": settings.auth_url,
         "region": settings.region,
         "insecure": settings.insecure,
@@ -84,14 +85,14 @@ def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | Non
         "pool": settings.load_balancer_pool or "",
     }
 
-    def written(secret: str) -> str:
-        return json.dumps({**known, "auth": _auth(settings, secret)})
+    def to_json(secret: str) -> str:
+        return json.dumps({**connection, "auth": _auth(settings, secret)})
 
-    return config.require_secret(SECRET).apply(written)
+    return config.require_secret(SECRET).apply(to_json)
 
 
 def _auth(settings: OpenStackSettings, secret: str) -> Mapping[str, object]:
-    """Return what the identity service takes."""
+    """Return the body of a Keystone authentication request."""
     user = settings.user
     if user is None:
         credential = {"id": settings.application_credential, "secret": secret}
@@ -102,19 +103,19 @@ def _auth(settings: OpenStackSettings, secret: str) -> Mapping[str, object]:
     return {"identity": {"methods": ["password"], "password": password}, "scope": scope}
 
 
-def _asking(settings: OpenStackSettings) -> tuple[str, str, str] | tuple[None, None, None]:
-    """The user, its project and the domain of both; nobody where an application credential asks."""
+def _user_identity(settings: OpenStackSettings) -> tuple[str, str, str] | tuple[None, None, None]:
+    """Return the user's name, project and domain, or three Nones for an application credential."""
     user = settings.user
     return (user.name, user.project, user.domain) if user else (None, None, None)
 
 
 def settings_of(topology: Topology) -> OpenStackSettings:
-    """The settings of the platform."""
-    assert isinstance(topology.platform, OpenStackSettings)  # noqa: S101 - PLATFORMS has chosen this module by its kind
+    """Return the topology's OpenStack settings."""
+    assert isinstance(topology.platform, OpenStackSettings)  # noqa: S101 - PLATFORMS selects this module by kind
     return topology.platform
 
 
 def server_of(node: Node) -> OpenStackNode:
-    """The node as this platform has it."""
-    assert isinstance(node, OpenStackNode)  # noqa: S101 - the topology gives every platform its own nodes
+    """Narrow a node to its OpenStack type."""
+    assert isinstance(node, OpenStackNode)  # noqa: S101 - a topology's nodes match its platform
     return node

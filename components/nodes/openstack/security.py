@@ -1,4 +1,4 @@
-"""Security groups: one for each type of machine, with the openings that the node's own firewall would have."""
+"""One security group per machine type, with the same ingress rules as the Talos firewall."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ from .provider import settings_of
 
 @dataclass(frozen=True)
 class Group:
-    """A group with its rules: what is on a port goes through them to the end, so the port depends on them."""
+    """A security group and its rules. Ports depend on the rules, so that traffic is allowed until a port is deleted."""
 
     id: pulumi.Output[str]
     rules: Sequence[networking.SecGroupRule]
@@ -22,7 +22,7 @@ class Group:
 
 @dataclass(frozen=True)
 class Rule:
-    """What is let in; without a protocol all of them."""
+    """An ingress rule. Without a protocol it allows all protocols."""
 
     name: str
     protocol: str | None
@@ -31,7 +31,7 @@ class Rule:
 
 
 def security_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[MachineType, Group]:
-    """Make a group for each type that the topology has machines of. What leaves a server is not restricted."""
+    """Create a group for each machine type in the topology. Egress is not restricted."""
     nodes = {node.machine_type: node for node in topology.nodes}
     return {machine_type: _group(topology, node, opts) for machine_type, node in nodes.items()}
 
@@ -63,22 +63,22 @@ def _rules(topology: Topology, node: Node) -> Iterator[Rule]:
     for pods in topology.network.pod_subnets if settings_of(topology).routes_pods else ():
         yield Rule(f"pods-{pods}", None, (None, None), str(pods))
     for opening in Ingress(topology, node).openings:
-        yield from _of(opening)
+        yield from _rules_for(opening)
 
 
-def _of(opening: Opening) -> Iterator[Rule]:
+def _rules_for(opening: Opening) -> Iterator[Rule]:
     if not opening.ports:
-        for subnet in _widest(opening.subnets):
+        for subnet in _outermost(opening.subnets):
             yield Rule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
     for ports in opening.ports:
         first, _, last = str(ports).partition("-")
-        for subnet in _widest(opening.subnets):
+        for subnet in _outermost(opening.subnets):
             name = f"{opening.name}-{ports}-{subnet}"
             yield Rule(name, opening.protocol, (int(first), int(last or first)), subnet)
 
 
-def _widest(subnets: Subnets) -> Iterator[str]:
-    """Without those that are inside of another one: each rule counts against the quota."""
+def _outermost(subnets: Subnets) -> Iterator[str]:
+    """Omit subnets that another subnet contains, because each rule counts against the quota."""
     for subnet in subnets:
         others = (other for other in subnets if other != subnet and other.version == subnet.version)
         if not any(subnet.subnet_of(other) for other in others):  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""How large the volumes of a server are."""
+"""The volume sizes of an OpenStack server."""
 
 from collections.abc import Iterator
 
@@ -8,8 +8,8 @@ from ..base import Disk, Known
 from .provider import server_of
 
 
-def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
-    """Yield those that stay when their size changes. With another boot volume it is another server."""
+def disks(topology: Topology, node: Node, get_outputs: Known) -> Iterator[Disk]:
+    """Yield the data volumes, which resize in place. Changing the boot volume replaces the server."""
     for name, volume in server_of(node).volumes.items():
-        has = known("Volume", f"{node.name}-{name}").get("size")
-        yield Disk((*topology.place_of(node), "volumes", name, "size"), volume.size, has)
+        current_size = get_outputs("Volume", f"{node.name}-{name}").get("size")
+        yield Disk((*topology.place_of(node), "volumes", name, "size"), volume.size, current_size)

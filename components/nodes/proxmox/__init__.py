@@ -1,4 +1,4 @@
-"""Virtual machines of Proxmox VE, made from the Image Factory's nocloud image."""
+"""Proxmox VE virtual machines that boot the Image Factory's nocloud image."""
 
 from ...changes.analysis import Words
 from .node import Node

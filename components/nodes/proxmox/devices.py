@@ -1,4 +1,4 @@
-"""What a VM has: disks, a cloud-init drive, network interfaces, devices of its host."""
+"""The devices of a VM: disks, cloud-init drive, network interfaces and PCI passthrough."""
 
 import pulumi_proxmoxve as proxmoxve
 
@@ -9,19 +9,19 @@ from .platform import Platform
 
 
 def efi_disk(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyEfiDiskArgs | None:
-    """Return where UEFI keeps its variables. Without keys, an image for secure boot may enter its own."""
+    """Return the disk for UEFI variables. It has no pre-enrolled keys, so a Secure Boot image can enroll its own."""
     if node.bios != "ovmf":
         return None
     return proxmoxve.VmLegacyEfiDiskArgs(datastore_id=settings.datastore, type="4m", pre_enrolled_keys=False)
 
 
 def tpm(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyTpmStateArgs | None:
-    """Return its TPM, if it is to have one."""
+    """Return the TPM state disk, or None if the node has no TPM."""
     return proxmoxve.VmLegacyTpmStateArgs(datastore_id=settings.datastore, version="v2.0") if node.tpm else None
 
 
 def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform) -> proxmoxve.VmLegacyDiskArgs:
-    """Return the disk that Talos is on, which is made of the boot image."""
+    """Return the system disk, which is imported from the boot image."""
     return proxmoxve.VmLegacyDiskArgs(
         interface="scsi0",
         datastore_id=settings.datastore,
@@ -34,7 +34,7 @@ def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform
 
 
 def data_disks(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.VmLegacyDiskArgs]:
-    """Return those of the volumes, in the order of their slots, which is the provider's."""
+    """Return the data disks sorted by slot, which is the order that the provider uses."""
     return [
         proxmoxve.VmLegacyDiskArgs(
             interface=f"scsi{disk.slot}",
@@ -45,20 +45,20 @@ def data_disks(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.V
             ssd=True,
             iothread=True,
         )
-        for name, disk in sorted(node.volumes.items(), key=lambda each: each[1].slot)
+        for name, disk in sorted(node.volumes.items(), key=lambda item: item[1].slot)
     ]
 
 
 def network_devices(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.VmLegacyNetworkDeviceArgs]:
-    """Return the interface with the node's address, and the others behind it."""
+    """Return the primary interface, followed by the additional ones."""
     first = proxmoxve.VmLegacyNetworkDeviceArgs(
         bridge=settings.bridge, vlan_id=settings.vlan, mac_address=node.mac and node.mac.upper()
     )
     others = (
         proxmoxve.VmLegacyNetworkDeviceArgs(
-            bridge=each.bridge or settings.bridge, vlan_id=each.vlan, mac_address=each.mac and each.mac.upper()
+            bridge=device.bridge or settings.bridge, vlan_id=device.vlan, mac_address=device.mac and device.mac.upper()
         )
-        for each in node.network_devices
+        for device in node.network_devices
     )
     return [first, *others]
 
@@ -66,7 +66,7 @@ def network_devices(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmo
 def cloud_init(
     topology: Topology, node: ProxmoxNode, settings: ProxmoxSettings
 ) -> proxmoxve.VmLegacyInitializationArgs:
-    """Return the drive that gives it its address before it has a configuration."""
+    """Return the cloud-init drive, which sets the VM's address before it has a machine config."""
     site = topology.site_of(node)
     return proxmoxve.VmLegacyInitializationArgs(
         datastore_id=settings.datastore,
@@ -76,18 +76,18 @@ def cloud_init(
 
 
 def _ip_config(topology: Topology, node: ProxmoxNode) -> proxmoxve.VmLegacyInitializationIpConfigArgs:
-    """Return the addresses and default routes of the first interface, by family."""
-    gateways = {each.version: str(each) for each in topology.site_of(node).gateways}
-    given = {each.version: topology.with_prefix(each) for each in node.addresses}
+    """Return the addresses and default gateways of the primary interface."""
+    gateways = {address.version: str(address) for address in topology.site_of(node).gateways}
+    addresses = {address.version: topology.with_prefix(address) for address in node.addresses}
     ipv4, ipv6 = proxmoxve.VmLegacyInitializationIpConfigIpv4Args, proxmoxve.VmLegacyInitializationIpConfigIpv6Args
     return proxmoxve.VmLegacyInitializationIpConfigArgs(
-        ipv4=ipv4(address=given[4], gateway=gateways.get(4)) if 4 in given else None,
-        ipv6=ipv6(address=given[6], gateway=gateways.get(6)) if 6 in given else None,
+        ipv4=ipv4(address=addresses[4], gateway=gateways.get(4)) if 4 in addresses else None,
+        ipv6=ipv6(address=addresses[6], gateway=gateways.get(6)) if 6 in addresses else None,
     )
 
 
 def pci(device: PciDevice) -> proxmoxve.VmLegacyHostpciArgs:
-    """Return a device of the host that is passed through."""
+    """Return the passthrough settings of a host PCI device."""
     return proxmoxve.VmLegacyHostpciArgs(
         device=str(device.device),
         mapping=device.mapping,

@@ -1,4 +1,4 @@
-"""One VM."""
+"""One Proxmox VE virtual machine."""
 
 from collections.abc import Mapping
 
@@ -12,7 +12,7 @@ from . import devices
 from .platform import Platform
 from .provider import settings_of, vm_of
 
-OF_WHO_MADE_IT = (
+_UNMANAGED_INPUTS = (
     *("acpi", "amdSev", "audioDevice", "bootOrders", "cdrom", "description", "hookScriptFileId", "hotplug"),
     *("initialization", "keyboardLayout", "kvmArguments", "machine", "memory.floating", "nodeName", "numas"),
     *("operatingSystem", "protection", "rngs", "scsiHardware", "serialDevices", "smbios", "startup", "tabletDevice"),
@@ -23,10 +23,10 @@ OF_WHO_MADE_IT = (
     *(f"efiDisk.{name}" for name in ("datastoreId", "preEnrolledKeys", "type")),
     *(f"networkDevices[0].{name}" for name in ("firewall", "model", "mtu", "queues", "rateLimit")),
 )
-"""What a stack file has no key for, or only for new VMs. One that is adopted keeps it."""
+"""Inputs that the stack file cannot set, or sets only at creation. An imported VM keeps its own values."""
 
-TIMEOUTS = ("timeoutCreate", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm")
-"""Inputs here, and no options. A new limit alone changes no VM."""
+_TIMEOUT_INPUTS = ("timeoutCreate", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm")
+"""This provider takes timeouts as inputs, not as resource options. Changing one must not update a VM."""
 
 _KEYS: Mapping[str, Path] = {
     "agent": ("image",),
@@ -44,32 +44,31 @@ _KEYS: Mapping[str, Path] = {
     "networkDevices.0.vlanId": ("platform", "vlan"),
     "tpmState": ("tpm",),
 }
-"""Where the stack file says what a VM has."""
-_UNNOTICED = frozenset({"name", "onBoot", "poolId", "stopOnDestroy", "tags"})
-"""What changes without the machine."""
+"""The stack file key of each VM input."""
+_HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "stopOnDestroy", "tags"})
+"""Inputs that can change without affecting the running VM."""
 
 
 class Node(NodeComponent):
-    """Owns one VM. Its host, boot image and cloud-init drive matter at creation only: later changes never replace it.
+    """A VM. Its host, boot image and cloud-init drive apply only at creation, so changing them never replaces it.
 
-    One that is adopted is imported by its id, and refuses whatever would change it: docs/adr/0057.
+    A VM with ``adopt`` is imported by its ID, and any change to it is rejected (docs/adr/0057).
 
-    What does replace a VM, such as another VM id, takes the old one away first, since both have one address; before
-    that the machine leaves the cluster. It registers no outputs, as it has none: docs/adr/0008.
+    A replacement, such as for another VM ID, removes the node from the cluster and deletes the old VM first, because
+    both VMs have the same address. The component registers no outputs (docs/adr/0008).
     """
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Make the VM and start it."""
         super().__init__("talos-stacks:proxmox:Node", name, None, opts)
         platform: Platform = args.platform
         node, settings = vm_of(args.node), settings_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=platform.provider)
-        existing = f"{settings.host_of(node)}/{node.vm_id}" if node.adopt else None
+        import_id = f"{settings.host_of(node)}/{node.vm_id}" if node.adopt else None
         gates = args.gates
         if node.adopt:
-            gates = args.adoption.gates(name, args.topology.place_of(node), _KEYS, _UNNOTICED, gates)
+            gates = args.adoption.gates(name, args.topology.place_of(node), _KEYS, _HARMLESS_INPUTS, gates)
         agent = args.topology.image_of(node).has("qemu-guest-agent")
-        patience = args.topology.rollout.timeout
+        timeout = args.topology.rollout.timeout
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
@@ -83,27 +82,27 @@ class Node(NodeComponent):
             tpm_state=devices.tpm(node, settings),
             operating_system=proxmoxve.VmLegacyOperatingSystemArgs(type="l26"),
             cpu=proxmoxve.VmLegacyCpuArgs(cores=node.cores, type=settings.cpu_of(node)),
-            # Nothing floats: Talos does not take part in ballooning.
+            # Talos does not support memory ballooning.
             memory=proxmoxve.VmLegacyMemoryArgs(dedicated=node.memory, floating=0),
             scsi_hardware="virtio-scsi-single",
             disks=[devices.system_disk(node, settings, platform), *devices.data_disks(node, settings)],
             boot_orders=["scsi0"],
             network_devices=devices.network_devices(node, settings),
             initialization=None if settings.dhcp else devices.cloud_init(args.topology, node, settings),
-            hostpcis=[devices.pci(each) for each in node.pci],
-            # Each wait for an agent that the image does not have lasts minutes; such a VM is stopped, not shut down.
+            hostpcis=[devices.pci(device) for device in node.pci],
+            # Each wait for a missing guest agent takes minutes, so a VM without one is stopped instead of shut down.
             agent=proxmoxve.VmLegacyAgentArgs(enabled=agent),
             stop_on_destroy=not agent,
             on_boot=True,
             started=True,
-            timeout_create=patience,
-            timeout_shutdown_vm=patience,
-            timeout_start_vm=patience,
-            timeout_stop_vm=patience,
-            opts=self._with(
-                args.adoption.options("VmLegacy", name, existing),
-                ignore_changes=[*OF_WHO_MADE_IT, *TIMEOUTS],
-                # What is installed starts with the firmware that it was installed with.
+            timeout_create=timeout,
+            timeout_shutdown_vm=timeout,
+            timeout_start_vm=timeout,
+            timeout_stop_vm=timeout,
+            opts=self._options(
+                args.adoption.options("VmLegacy", name, import_id),
+                ignore_changes=[*_UNMANAGED_INPUTS, *_TIMEOUT_INPUTS],
+                # An installed system boots only with the firmware that it was installed with.
                 replace_on_changes=[] if node.adopt else ["bios"],
                 hooks=gates,
                 protect=args.protected or None,  # None inherits the option

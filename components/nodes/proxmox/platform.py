@@ -1,4 +1,4 @@
-"""What the VMs of a cluster share."""
+"""The Proxmox VE resources that all nodes share."""
 
 from collections.abc import Iterator
 
@@ -7,6 +7,7 @@ import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
 from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.topology import Node
 
 from ..base import PlatformArgs
@@ -14,16 +15,15 @@ from .provider import provider, settings_of
 
 
 class Platform(pulumi.ComponentResource):
-    """Owns the provider, the pool of the VMs, and one boot image for each distinct schematic and place.
+    """The provider, the resource pool and the boot images.
 
-    A place is a Proxmox node, or the datastore where its hosts share it.
+    Each image is downloaded once per host, or once in total if the image datastore is shared.
     """
 
     provider: pulumi.ProviderResource
     pool: proxmoxve.PoolLegacy
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Download each image once."""
         super().__init__("talos-stacks:proxmox:Platform", name, None, opts)
         self._args = args
         self._settings = settings = settings_of(args.topology)
@@ -42,19 +42,19 @@ class Platform(pulumi.ComponentResource):
         self.register_outputs({"images": [image.id for image in self._images.values()]})
 
     def image(self, node: Node) -> download.File:
-        """Return the boot image of a node; nodes with the same schematic and place share it."""
+        """Return a node's boot image, and download it unless its host or shared datastore already gets it."""
         settings, boot = self._settings, self._disk_image(node)
-        place = settings.image_datastore if settings.shares_images else settings.host_of(node)
-        key = (place, boot.file_name)
+        location = settings.image_datastore if settings.shares_images else settings.host_of(node)
+        key = (location, boot.file_name)
         if key not in self._images:
             registered = self._args.registered[self._args.schematics[node.name]]
             self._images[key] = download.File(
-                f"{place}-{boot.file_name}",
+                f"{location}-{boot.file_name}",
                 node_name=settings.image_host_of(node),
                 datastore_id=self._settings.image_datastore,
                 content_type=boot.content_type,
                 file_name=boot.file_name,
-                # The factory serves an image of a schematic only after it was registered there.
+                # The Image Factory serves an image only after its schematic is registered.
                 url=registered.apply(lambda _: boot.url),
                 opts=pulumi.ResourceOptions(parent=self, provider=self.provider),
             )
@@ -74,16 +74,16 @@ class Platform(pulumi.ComponentResource):
 
 
 def elsewhere(args: PlatformArgs) -> Iterator[str]:
-    """Say which VMs are not on the host that the stack file names: somebody, or Proxmox VE itself, has moved them."""
+    """Describe each VM that is not on its configured host, because a user or Proxmox VE has migrated it."""
     hosts = {
-        each["urn"].rpartition("::")[2]: each["outputs"].get("nodeName")
-        for each in args.state
-        if each["type"].endswith(":VmLegacy") and each.get("outputs")
+        resource_name(resource): resource["outputs"].get("nodeName")
+        for resource in args.state
+        if resource_kind(resource) == "VmLegacy" and resource.get("outputs")
     }
     for node in args.topology.nodes:
-        named, host = settings_of(args.topology).host_of(node), hosts.get(node.name)
-        if host not in (None, named):
+        configured, host = settings_of(args.topology).host_of(node), hosts.get(node.name)
+        if host not in (None, configured):
             yield (
-                f"the VM of {node.name} is on {host}, and not on {named} as the stack file says: it stays there;"
-                f" migrate it in Proxmox VE, or let `talos-stacks replace {node.name}` make it anew"
+                f"the VM of {node.name} is on {host}, but the stack file says {configured}; it is not moved:"
+                f" migrate it in Proxmox VE, or recreate it with `talos-stacks replace {node.name}`"
             )

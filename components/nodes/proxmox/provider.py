@@ -1,4 +1,4 @@
-"""Who asks Proxmox VE, and where: the stack alone says it."""
+"""Configure the Proxmox VE provider from the stack file, never from the environment."""
 
 from collections.abc import Collection, Mapping
 
@@ -14,7 +14,7 @@ API_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 
 
 def environment(topology: Topology) -> Mapping[str, str | None]:
-    """Return what the provider would take from the shell where the stack says nothing."""
+    """Return the provider's environment variables, each with the value that the stack file implies, or None."""
     settings = settings_of(topology)
     unset = ("API_TOKEN", "USERNAME", "PASSWORD", "AUTH_TICKET", "CSRF_PREVENTION_TOKEN", "OTP")
     return {
@@ -43,12 +43,12 @@ def provider(
 
 
 def settings_of(topology: Topology) -> ProxmoxSettings:
-    """Return what the stack file says of Proxmox VE."""
-    assert isinstance(topology.platform, ProxmoxSettings)  # noqa: S101 - PLATFORMS has chosen this module by its kind
+    """Return the topology's Proxmox VE settings."""
+    assert isinstance(topology.platform, ProxmoxSettings)  # noqa: S101 - PLATFORMS selects this module by kind
     return topology.platform
 
 
 def vm_of(node: Node) -> ProxmoxNode:
-    """Return a node with what only this platform knows of it."""
-    assert isinstance(node, ProxmoxNode)  # noqa: S101 - the topology gives every platform its own nodes
+    """Narrow a node to its Proxmox VE type."""
+    assert isinstance(node, ProxmoxNode)  # noqa: S101 - a topology's nodes match its platform
     return node

@@ -1,4 +1,4 @@
-"""How large the disks of a VM are."""
+"""The disk sizes of a Proxmox VE virtual machine."""
 
 from collections.abc import Iterator
 
@@ -8,13 +8,13 @@ from ..base import Disk, Known
 from .provider import vm_of
 
 
-def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
-    """Yield the system disk and those of the volumes."""
-    vm, made = vm_of(node), known("VmLegacy", node.name)
-    if (made.get("vmId"), made.get("bios")) != (vm.vm_id, vm.bios):  # it will be another VM
+def disks(topology: Topology, node: Node, get_outputs: Known) -> Iterator[Disk]:
+    """Yield the system disk and the data disks."""
+    vm, outputs = vm_of(node), get_outputs("VmLegacy", node.name)
+    if (outputs.get("vmId"), outputs.get("bios")) != (vm.vm_id, vm.bios):  # the VM is new or will be replaced
         return
-    sizes = {disk["interface"]: disk["size"] for disk in made["disks"]}
-    place = topology.place_of(node)
-    yield Disk((*place, "diskSize"), vm.disk_size, sizes.get("scsi0"))
+    sizes = {disk["interface"]: disk["size"] for disk in outputs["disks"]}
+    location = topology.place_of(node)
+    yield Disk((*location, "diskSize"), vm.disk_size, sizes.get("scsi0"))
     for name, disk in vm.volumes.items():
-        yield Disk((*place, "volumes", name, "size"), disk.size, sizes.get(f"scsi{disk.slot}"))
+        yield Disk((*location, "volumes", name, "size"), disk.size, sizes.get(f"scsi{disk.slot}"))

@@ -1,4 +1,4 @@
-"""Instances of Scaleway, made from the Image Factory's scaleway image, in a private network: docs/adr/0046."""
+"""Scaleway Instances in a private network that boot the Image Factory's scaleway image (docs/adr/0046)."""
 
 from ...changes.analysis import Words
 from .node import Node

@@ -3,21 +3,21 @@
 import pulumi
 from pulumiverse_scaleway import loadbalancers
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.rules import balanced
-from talos_stacks.topology.topology import API_PORT
 
 from .network import Network
 from .provider import settings_of
 
-_IDLE = "1h"
-"""How long a silent connection lives: the defaults of 5 and 15 minutes end `kubectl exec` and `logs -f`."""
+_IDLE_TIMEOUT = "1h"
+"""The defaults of 5 and 15 minutes disconnect an idle `kubectl exec` or `kubectl logs -f`."""
 
 
 def load_balancer(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> None:
-    """Make it, if the stack asks for one. Its address is reserved, so certificates name it before it is there.
+    """Create the load balancer, if the topology has one. Its address is reserved, so certificates can list it early.
 
-    TCP alone: the API servers end TLS themselves, and answer nobody who does not say who he is.
+    It balances and checks plain TCP: the API servers terminate TLS and reject anonymous requests.
     """
     settings, place, name = settings_of(topology), network.place, _name(topology)
     if not settings.load_balancer:
@@ -41,14 +41,14 @@ def load_balancer(topology: Topology, network: Network, opts: pulumi.ResourceOpt
         "api",
         name=name,
         lb_id=balancer.id,
-        backend_id=_control_planes(topology, balancer, opts).id,
-        inbound_port=topology.endpoint.port or API_PORT,
-        timeout_client=_IDLE,
+        backend_id=_backend(topology, balancer, opts).id,
+        inbound_port=topology.endpoint.port or KUBERNETES_API_PORT,
+        timeout_client=_IDLE_TIMEOUT,
         opts=opts,
     )
 
 
-def _control_planes(
+def _backend(
     topology: Topology, balancer: loadbalancers.LoadBalancer, opts: pulumi.ResourceOptions
 ) -> loadbalancers.Backend:
     return loadbalancers.Backend(
@@ -56,15 +56,15 @@ def _control_planes(
         name=_name(topology),
         lb_id=balancer.id,
         forward_protocol="tcp",
-        forward_port=API_PORT,
+        forward_port=KUBERNETES_API_PORT,
         server_ips=[str(node.address) for node in topology.controlplanes],
         health_check_tcp={},
-        # By default a control plane that is down is noticed after two minutes.
+        # With the defaults, detecting a failed control plane takes two minutes.
         health_check_delay="5s",
         health_check_timeout="3s",
         health_check_max_retries=2,
-        timeout_server=_IDLE,
-        timeout_tunnel=_IDLE,
+        timeout_server=_IDLE_TIMEOUT,
+        timeout_tunnel=_IDLE_TIMEOUT,
         opts=opts,
     )
 

@@ -1,4 +1,4 @@
-"""The private network that all machines are in, and its way out: a foundation's, one that exists, or all of it made."""
+"""The nodes' private network and its public gateway: a foundation's, an existing one, or a new one."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -17,25 +17,24 @@ from .provider import Place, place_of, settings_of
 
 @dataclass(frozen=True)
 class Network:
-    """Where addresses are reserved; ``routed`` is there when a machine that asks for its address gets a route too.
-
-    ``gateway`` is the id of its public gateway, where that is known. ``marks`` are the tags of what is reserved: by
-    those of a cluster a foundation knows that one stands on it.
-    """
+    """The private network in which addresses are reserved."""
 
     id: pulumi.Input[str]
     place: Place
     gateway: pulumi.Input[str] | None = None
+    """The ID of the public gateway, if it is known."""
     routed: Sequence[pulumi.Resource] = ()
-    marks: Sequence[str] = ()
+    """The resources that must exist for DHCP to give a machine its default route."""
+    tags: Sequence[str] = ()
+    """The tags of reserved addresses. A foundation detects by these tags that a cluster uses it."""
 
     def reserve(self, name: str, address: IPv4Address | IPv6Address, opts: pulumi.ResourceOptions) -> ipam.Ip:
-        """Keep an address for what gets it later, so that it is known before, and nothing else takes it."""
+        """Reserve an address in IPAM, so that it is known in advance and nothing else takes it."""
         return ipam.Ip(
             name,
             address=str(address),
             sources=[ipam.IpSourceArgs(private_network_id=self.id)],
-            tags=self.marks,
+            tags=self.tags,
             project_id=self.place.project,
             region=self.place.region,
             opts=opts,
@@ -43,30 +42,30 @@ class Network:
 
 
 def network(topology: Topology, ground: Ground | None, opts: pulumi.ResourceOptions) -> Network:
-    """Return the private network of the foundation, or that which the stack names, or make one with a gateway."""
-    settings, place, marks = settings_of(topology), place_of(topology), marks_of(pulumi.get_stack())
-    gateway, inside = settings.gateway, topology.network.gateway
+    """Return the foundation's network, or the one that the topology names, or create one with a gateway."""
+    settings, place, tags = settings_of(topology), place_of(topology), marks_of(pulumi.get_stack())
+    gateway, gateway_address = settings.gateway, topology.network.gateway
     if ground:
-        return Network(ground.network, place, ground.gateway, marks=marks)
+        return Network(ground.network, place, ground.gateway, tags=tags)
     if settings.private_network:
-        known = place.zoned(gateway.id) if gateway.id else None
-        return Network(place.regional(settings.private_network), place, known, marks=marks)
-    (nodes,) = [each for each in topology.network.nodes if isinstance(each, IPv4Network)]
-    assert gateway.ip and inside  # noqa: S101 - the rules of the platform want both for a network that is made
-    made = Network(private_network(topology.name, nodes, settings.vpc, place, opts).id, place, marks=marks)
-    door = public_gateway(topology.name, gateway.ip, gateway.type, place, opts)
-    way = way_out(door.id, made, inside, opts)
-    return replace(made, gateway=way.gateway_id, routed=(way,))
+        gateway_id = place.zoned(gateway.id) if gateway.id else None
+        return Network(place.regional(settings.private_network), place, gateway_id, tags=tags)
+    (nodes,) = [subnet for subnet in topology.network.nodes if isinstance(subnet, IPv4Network)]
+    assert gateway.ip and gateway_address  # noqa: S101 - validation requires both for a new network
+    created = Network(private_network(topology.name, nodes, settings.vpc, place, opts).id, place, tags=tags)
+    new_gateway = public_gateway(topology.name, gateway.ip, gateway.type, place, opts)
+    attachment = way_out(new_gateway.id, created, gateway_address, opts)
+    return replace(created, gateway=attachment.gateway_id, routed=(attachment,))
 
 
 def private_network(
-    name: str, subnet: IPv4Network, given: str | None, place: Place, opts: pulumi.ResourceOptions
+    name: str, subnet: IPv4Network, vpc_id: str | None, place: Place, opts: pulumi.ResourceOptions
 ) -> vpc.PrivateNetwork:
-    """Make a private network, in the VPC that is given or in one of its own."""
+    """Create a private network in the VPC ``vpc_id``, or in a new VPC."""
     return vpc.PrivateNetwork(
         "network",
         name=name,
-        vpc_id=place.regional(given) if given else _vpc(name, place, opts),
+        vpc_id=place.regional(vpc_id) if vpc_id else _vpc(name, place, opts),
         ipv4_subnet=vpc.PrivateNetworkIpv4SubnetArgs(subnet=str(subnet)),
         project_id=place.project,
         region=place.region,
@@ -79,7 +78,7 @@ def _vpc(name: str, place: Place, opts: pulumi.ResourceOptions) -> pulumi.Output
 
 
 def public_gateway(name: str, ip: str, kind: str, place: Place, opts: pulumi.ResourceOptions) -> vpc.PublicGateway:
-    """Make a gateway with a public address that was reserved before."""
+    """Create a public gateway with an IP address that is already reserved."""
     return vpc.PublicGateway(
         "gateway",
         name=name,
@@ -93,16 +92,16 @@ def public_gateway(name: str, ip: str, kind: str, place: Place, opts: pulumi.Res
 
 
 def way_out(
-    gateway: pulumi.Input[str], inside: Network, address: IPv4Address, opts: pulumi.ResourceOptions
+    gateway: pulumi.Input[str], network: Network, address: IPv4Address, opts: pulumi.ResourceOptions
 ) -> vpc.GatewayNetwork:
-    """Let a gateway into a network. Without its default route, which comes with an address, no machine pulls images."""
-    reserved = inside.reserve("gateway", address, opts)
+    """Attach a gateway to a network and push its default route over DHCP. Machines need the route to pull images."""
+    reserved = network.reserve("gateway", address, opts)
     return vpc.GatewayNetwork(
         "gateway",
         gateway_id=gateway,
-        private_network_id=inside.id,
+        private_network_id=network.id,
         enable_masquerade=True,
         ipam_configs=[vpc.GatewayNetworkIpamConfigArgs(push_default_route=True, ipam_ip_id=reserved.id)],
-        zone=inside.place.zone,
+        zone=network.place.zone,
         opts=opts,
     )

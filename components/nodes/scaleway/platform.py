@@ -1,4 +1,4 @@
-"""What the Instances of a cluster share."""
+"""The Scaleway resources that all nodes share."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -18,14 +18,11 @@ from .route import check_route
 
 
 class Platform(pulumi.ComponentResource):
-    """Owns the provider, the private network with its gateway, the load balancer, a placement group for each role,
-    and the boot images.
-    """
+    """The provider, private network, gateway, load balancer, boot images and one placement group per role."""
 
     provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Import each image once."""
         super().__init__("talos-stacks:scaleway:Platform", name, None, opts)
         topology, place = args.topology, place_of(args.topology)
         self.provider = provider(name, place, args.config, self)
@@ -38,7 +35,7 @@ class Platform(pulumi.ComponentResource):
         leave_open(topology, self.network, topology.api_server.load_balancers, child)
         warn(topology, args.state)
         self.images = Images(args, child)
-        self.told = telling()
+        self.volume_removal_hook = _volume_removal_hook()
         self.register_outputs({})
 
 
@@ -58,20 +55,20 @@ def _placement_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mappi
     }
 
 
-def telling() -> pulumi.ResourceHook:
-    """Return the hook that all Instances share. One that raises stops a preview, and an update before the change."""
+def _volume_removal_hook() -> pulumi.ResourceHook:
+    """Return the hook that all Instances share. Its error fails a preview, and stops an update before the change."""
     return pulumi.ResourceHook("what becomes of an Instance", tell, pulumi.ResourceHookOptions(on_dry_run=True))
 
 
 async def tell(args: pulumi.ResourceHookArgs) -> None:
-    """Raise RunError for an edit that takes a volume away."""
+    """Raise ``pulumi.RunError`` if an update detaches a volume."""
     old, new = args.old_inputs or {}, args.new_inputs or {}
-    if _volumes(old) - _volumes(new):
+    if _volume_ids(old) - _volume_ids(new):
         raise pulumi.RunError(
-            f"{args.name} would lose a volume while it runs, and Talos has it mounted; put the volume back into the"
-            " stack file, or let the node leave and add it as a new one"
+            f"cannot remove a volume from {args.name} while Talos has it mounted; restore the volume in the stack file,"
+            " or retire the node and add it again"
         )
 
 
-def _volumes(inputs: Mapping[str, Any]) -> set[str]:
+def _volume_ids(inputs: Mapping[str, Any]) -> set[str]:
     return {str(volume) for volume in inputs.get("additionalVolumeIds") or ()}

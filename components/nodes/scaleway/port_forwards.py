@@ -1,4 +1,4 @@
-"""Ports of the gateway that lead to machines for as long as the stack file says so: docs/adr/0047."""
+"""Permanent port forwards (PAT rules) from the public gateway to the nodes (docs/adr/0047)."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -6,31 +6,31 @@ from typing import Any
 import pulumi
 from pulumiverse_scaleway import network as vpc
 
-from talos_stacks.topology import Topology
-from talos_stacks.topology import port_forwards as door
+from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.topology import Topology, port_forwards
 
 from ...changes.talos_upgrade import few_of
 from .network import Network
 from .provider import place_of
 
 _RULE = "PublicGatewayPatRule"
-_PLACE = "platform.talosApi.open"
+_KEY = "platform.talosApi.open"
 
 
 def leave_open(topology: Topology, network: Network, addresses: Iterable[object], opts: pulumi.ResourceOptions) -> None:
-    """Open the ports that lead to these addresses, if they are to stay open."""
+    """Create the PAT rules for these addresses if the stack file keeps the ports open permanently."""
     if topology.platform.door is not True:
         return
-    assert network.gateway  # noqa: S101 - it is made, or the rules of the platform want its id
-    wanted = {str(address) for address in addresses}
-    for opening in door.openings(topology):
-        if str(opening.address) in wanted:
+    assert network.gateway  # noqa: S101 - the cluster creates the gateway, or validation requires its ID
+    targets = {str(address) for address in addresses}
+    for forward in port_forwards.openings(topology):
+        if str(forward.address) in targets:
             vpc.PublicGatewayPatRule(
-                f"{opening.address}-{opening.port}",
+                f"{forward.address}-{forward.port}",
                 gateway_id=network.gateway,
-                private_ip=str(opening.address),
-                private_port=opening.port,
-                public_port=opening.public_port,
+                private_ip=str(forward.address),
+                private_port=forward.port,
+                public_port=forward.public_port,
                 protocol="tcp",
                 zone=place_of(topology).zone,
                 opts=opts,
@@ -38,24 +38,24 @@ def leave_open(topology: Topology, network: Network, addresses: Iterable[object]
 
 
 def warn(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
-    """Say that anybody reaches the machines, since when, and which of them would take a configuration from anybody."""
+    """Warn that the nodes are exposed to the Internet, and that unconfigured nodes accept a config from anyone."""
     if not topology.platform.door:
         return
     if topology.platform.door is True:
-        rules = [each["outputs"] for each in state if each["type"].endswith(f":{_RULE}") and each.get("outputs")]
-        since = f"since {min(str(rule.get('createdAt')) for rule in rules)}" if rules else "from this run on"
+        rules = [rule["outputs"] for rule in state if resource_kind(rule) == _RULE and rule.get("outputs")]
+        since = f"since {min(str(rule.get('createdAt')) for rule in rules)}" if rules else "from this update on"
         pulumi.log.warn(
-            f"{_PLACE}: the APIs of all machines are open to the whole Internet {since}; write false or during-up when"
-            " that is not needed any more"
+            f"{_KEY}: the APIs of all nodes are open to the Internet {since}; set it to false or during-up when you"
+            " no longer need this"
         )
-    if waiting := new_machines(topology, state):
+    if unconfigured := new_machines(topology, state):
         pulumi.log.warn(
-            f"{_PLACE}: {few_of(waiting)}: until a new machine has its configuration, it takes one from anybody who"
-            " finds its port"
+            f"{_KEY}: {few_of(unconfigured)}: until a new node is configured, it accepts a machine config from"
+            " anyone who finds its port"
         )
 
 
 def new_machines(topology: Topology, state: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the names of the nodes that have no configuration yet."""
-    configured = {each["urn"].rpartition("::")[2] for each in state if each["type"].endswith(":ConfigurationApply")}
+    """Return the names of the nodes that have no machine config yet."""
+    configured = {resource_name(resource) for resource in state if resource_kind(resource) == "ConfigurationApply"}
     return [node.name for node in topology.nodes if node.name not in configured]

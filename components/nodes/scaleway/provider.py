@@ -1,4 +1,4 @@
-"""Who asks Scaleway, and where: the stack alone says it."""
+"""Configure the Scaleway provider from the stack file, never from the environment."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -14,38 +14,38 @@ from ...resources.node import PACKAGE
 PROVIDER_PACKAGE = "scaleway"
 ACCESS_KEY, SECRET_KEY = "scalewayAccessKey", "scalewaySecretKey"
 _API = "https://api.scaleway.com"
-_UNSAID = """
+_FORBIDDEN_VARIABLES = """
     SCW_ACCESS_KEY SCW_SECRET_KEY SCW_TOKEN SCW_INSECURE SCW_TLSVERIFY SCW_PROFILE SCW_CONFIG_PATH
     SCW_DEFAULT_ORGANIZATION_ID SCW_ORGANIZATION SCW_S3_USE_PATH_STYLE SCALEWAY_ACCESS_KEY SCALEWAY_TOKEN
     SCALEWAY_ORGANIZATION
 """
-"""What the provider puts before its own arguments, under old names too."""
+"""Variables that override the provider's arguments, including their legacy names."""
 
 
 @dataclass(frozen=True)
 class Place:
-    """Where everything is made. Each resource says it: what the provider takes from the shell counts for less."""
+    """A project, region and zone. Each resource sets them explicitly, which takes precedence over the environment."""
 
     project: str
     region: str
     zone: str
 
-    def zoned(self, identity: str) -> str:
-        """The id of something in the zone, as the provider writes it."""
-        return f"{self.zone}/{identity}"
+    def zoned(self, resource_id: str) -> str:
+        """Return the ID of a zonal resource in the provider's format."""
+        return f"{self.zone}/{resource_id}"
 
-    def regional(self, identity: str) -> str:
-        """The id of something in the region."""
-        return f"{self.region}/{identity}"
+    def regional(self, resource_id: str) -> str:
+        """Return the ID of a regional resource in the provider's format."""
+        return f"{self.region}/{resource_id}"
 
 
 def environment(topology: Topology) -> Mapping[str, str | None]:
-    """Return what the provider would take from the shell, where it counts more than the stack."""
+    """Return the variables that override the provider's arguments, each with its value in the stack file, or None."""
     return shell(place_of(topology))
 
 
 def shell(place: Place) -> Mapping[str, str | None]:
-    """Return the same for anything in a place."""
+    """Return the provider's environment variables with the values that match a location, or None if none may be set."""
     regions = dict.fromkeys(("SCW_DEFAULT_REGION", "SCW_REGION", "SCALEWAY_REGION"), place.region)
     storage = ("SCW_S3_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
     return {
@@ -54,7 +54,7 @@ def shell(place: Place) -> Mapping[str, str | None]:
         "SCW_DEFAULT_ZONE": place.zone,
         **regions,
         **dict.fromkeys(storage, object_storage(place)),
-        **dict.fromkeys(_UNSAID.split()),
+        **dict.fromkeys(_FORBIDDEN_VARIABLES.split()),
     }
 
 
@@ -86,28 +86,28 @@ def provider(name: str, place: Place, config: pulumi.Config, parent: pulumi.Reso
 
 
 class Keys(pulumi.ProviderResource):
-    """The project's own provider once more, with the keys of the cloud: for object storage, and for Scaleway's API."""
+    """A talos-lifecycle provider with the Scaleway API keys, for object storage and the Scaleway API."""
 
     def __init__(self, name: str, place: Place, config: pulumi.Config, opts: pulumi.ResourceOptions) -> None:
-        """Take the keys of the stack; for a bucket the first says the project too."""
+        """Object storage selects the project by a suffix of the access key."""
         access = config.require_secret(ACCESS_KEY).apply(lambda key: f"{key}@{place.project}")
         keys = {"accessKey": access, "secretKey": config.require_secret(SECRET_KEY)}
         super().__init__(PACKAGE, name, keys, opts)
 
 
 def settings_of(topology: Topology) -> ScalewaySettings:
-    """The settings of the platform."""
-    assert isinstance(topology.platform, ScalewaySettings)  # noqa: S101 - PLATFORMS has chosen this module by its kind
+    """Return the topology's Scaleway settings."""
+    assert isinstance(topology.platform, ScalewaySettings)  # noqa: S101 - PLATFORMS selects this module by kind
     return topology.platform
 
 
 def place_of(topology: Topology) -> Place:
-    """Where the cluster is."""
+    """Return the cluster's project, region and zone."""
     settings = settings_of(topology)
     return Place(settings.project, settings.region, settings.zone)
 
 
 def instance_of(node: Node) -> ScalewayNode:
-    """The node as this platform has it."""
-    assert isinstance(node, ScalewayNode)  # noqa: S101 - the topology gives every platform its own nodes
+    """Narrow a node to its Scaleway type."""
+    assert isinstance(node, ScalewayNode)  # noqa: S101 - a topology's nodes match its platform
     return node

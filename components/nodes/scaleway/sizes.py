@@ -1,4 +1,4 @@
-"""How large the volumes of an Instance are."""
+"""The volume sizes of a Scaleway Instance."""
 
 from collections.abc import Iterator
 
@@ -9,15 +9,15 @@ from ..base import Disk, Known
 from .provider import instance_of, settings_of
 
 
-def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
-    """Yield those of block storage. With another size of its host's disk it is another Instance."""
-    instance, place = instance_of(node), topology.place_of(node)
+def disks(topology: Topology, node: Node, get_outputs: Known) -> Iterator[Disk]:
+    """Yield the block storage volumes. Resizing a local volume replaces the Instance."""
+    instance, location = instance_of(node), topology.place_of(node)
     root = settings_of(topology).root_volume_of(node)
-    made = known("Server", node.name).get("rootVolume") or {}
-    if root.type == made.get("volumeType") == "sbs_volume":
-        within: Path = place if instance.root_volume else ("platform",)
-        yield Disk((*within, "rootVolume", "size"), root.size, made.get("sizeInGb"))
-    own = {"ephemeral": instance.ephemeral} if instance.ephemeral else {}
-    for name, volume in {**own, **instance.volumes}.items():
-        at = (*place, *(("volumes", name) if name in instance.volumes else (name,)), "size")
-        yield Disk(at, volume.size, known("Volume", f"{node.name}-{name}").get("sizeInGb"))
+    deployed_root = get_outputs("Server", node.name).get("rootVolume") or {}
+    if root.type == deployed_root.get("volumeType") == "sbs_volume":
+        base: Path = location if instance.root_volume else ("platform",)
+        yield Disk((*base, "rootVolume", "size"), root.size, deployed_root.get("sizeInGb"))
+    ephemeral_volume = {"ephemeral": instance.ephemeral} if instance.ephemeral else {}
+    for name, volume in {**ephemeral_volume, **instance.volumes}.items():
+        size_location = (*location, *(("volumes", name) if name in instance.volumes else (name,)), "size")
+        yield Disk(size_location, volume.size, get_outputs("Volume", f"{node.name}-{name}").get("sizeInGb"))
