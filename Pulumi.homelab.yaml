@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# The homelab: one Proxmox VE host with a control plane, a worker and a worker that has the graphics card.
-# `make rehearse STACK=homelab` brings it up on simulated machines, under these addresses, without touching anything.
+# A homelab on one Proxmox VE host: one control plane node, one worker and one GPU worker.
+# `make rehearse STACK=homelab` deploys it to simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: homelab
     versions:
-      talos: v1.13.9 # what runs; an upgrade is this line
+      talos: v1.13.9 # change this to upgrade Talos
       kubernetes: v1.36.2
-      contract: v1.13 # the Talos minor version the cluster was created with; it stays
+      contract: v1.13 # the Talos minor version the cluster was created with; do not change it
     secrets: { generate: true }
     network:
       nodes: 192.168.1.0/24
@@ -15,11 +15,11 @@ config:
       nameservers: [192.168.1.1]
       vip: 192.168.1.120 # the Kubernetes API is at https://192.168.1.120:6443
     kubelet:
-      # Serving certificates from the cluster's CA, which metrics-server asks for.
+      # metrics-server needs kubelet serving certificates that the cluster CA has signed.
       servingCertificates: { approver: v0.10.0, metricsServer: v0.8.1 }
     images:
       default: { extensions: [siderolabs/qemu-guest-agent] }
-      # Only the node with the card gets the driver; patches/node/ loads its modules there.
+      # Only the GPU node gets the driver. A patch in patches/node/ loads its kernel modules.
       gpu:
         extensions:
           - siderolabs/qemu-guest-agent
@@ -30,8 +30,8 @@ config:
       endpoint: https://pve.example.internal:8006
       host: pve
       datastore: local-lvm
-      pciMappings: [gpu0] # made in Proxmox: Datacenter, Resource Mappings
-    # Memory is in MiB. The VM id is the last octet of the address unless vmId says otherwise.
+      pciMappings: [gpu0] # create it in Proxmox under Datacenter > Resource Mappings
+    # Memory is in MiB. The VM ID defaults to the last octet of the address; set vmId to override it.
     nodes:
       - { name: talos-controlplane-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192 }
       - { name: talos-worker-01, role: worker, address: 192.168.1.122, cores: 4, memory: 8192 }

@@ -1,19 +1,19 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# The lab: three control planes and two workers that are simulated on this machine. `make lab` brings them up.
-# All addresses are of the loopback range, so that the lab also runs where network namespaces are not allowed.
+# The lab: three control plane nodes and two workers, simulated on this computer. Start it with `make lab`.
+# All addresses are loopback addresses, so that the lab also runs where network namespaces are not allowed.
 config:
   talos-stacks:cluster:
     name: lab
     versions:
-      talos: v1.13.9 # what runs
+      talos: v1.13.9 # change this to upgrade Talos
       kubernetes: v1.36.2
-      contract: v1.13 # the Talos minor version the cluster was created with; it stays
+      contract: v1.13 # the Talos minor version the cluster was created with; do not change it
     secrets: { generate: true }
     network:
       nodes: 127.0.10.0/24
       vip: 127.0.10.5 # the Kubernetes API is at https://127.0.10.5:6443
       interface: eth0
-    imageFactory: https://127.0.10.2:8443 # the lab's own
+    imageFactory: https://127.0.10.2:8443 # the simulated Image Factory
     images:
       default: { extensions: [siderolabs/iscsi-tools, siderolabs/util-linux-tools] }
     platform: { kind: bare-metal }

@@ -1,13 +1,13 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# A project on OpenStack: three control planes on hosts of their own behind a VIP, two workers with a volume for data.
-# `make rehearse STACK=openstack` brings it up on simulated machines, under these addresses, without touching anything.
+# A cluster on OpenStack: three control plane nodes on separate hosts behind a VIP, and two workers with data volumes.
+# `make rehearse STACK=openstack` deploys it to simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: openstack
     versions:
-      talos: v1.13.9 # what runs; an upgrade is this line
+      talos: v1.13.9 # change this to upgrade Talos
       kubernetes: v1.36.2
-      contract: v1.13 # the Talos minor version the cluster was created with; it stays
+      contract: v1.13 # the Talos minor version the cluster was created with; do not change it
     secrets: { generate: true }
     network:
       nodes: 10.20.0.0/24
@@ -20,10 +20,10 @@ config:
       kind: openstack
       authUrl: https://cloud.example.net:5000/v3
       region: RegionOne
-      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # its secret: pulumi config set --secret openstackSecret
+      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # set its secret with: pulumi config set --secret openstackSecret
       externalNetwork: 5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a90
       bootVolume: { size: 40 }
-    # A server keeps its address for life: it belongs to a port that outlives the server.
+    # An address belongs to a port, so a node keeps its address when its server is replaced.
     nodes:
       - { name: openstack-controlplane-01, role: controlplane, address: 10.20.0.11, flavor: m1.large }
       - { name: openstack-controlplane-02, role: controlplane, address: 10.20.0.12, flavor: m1.large }

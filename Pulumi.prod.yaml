@@ -1,23 +1,23 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# Production: bare metal over three routed sites. dc1 and dc2 carry the work; dc3 is there for its vote in the quorums.
-# `make rehearse STACK=prod` brings all thirteen machines up simulated, under these addresses, without touching anything.
+# Production on bare metal across three routed sites. dc1 and dc2 run the workloads, and dc3 is the quorum tiebreaker.
+# `make rehearse STACK=prod` deploys it to 13 simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: prod
     versions:
-      talos: v1.13.9 # what runs; an upgrade is this line
+      talos: v1.13.9 # change this to upgrade Talos
       kubernetes: v1.36.2
-      contract: v1.13 # the Talos minor version the cluster was created with; it stays
+      contract: v1.13 # the Talos minor version the cluster was created with; do not change it
     secrets: { generate: true }
-    # A layer-2 VIP cannot cross a router, so the API stands behind the load balancers that this name leads to.
+    # A layer-2 VIP cannot cross a router, so this name resolves to load balancers in front of the API.
     endpoint: https://k8s.prod.example.internal:6443
     network:
       nodes: [10.10.1.0/24, 10.10.2.0/24, 10.10.3.0/24]
-      cni: none # Cilium, installed afterwards; it takes kube-proxy's place
+      cni: none # Cilium is installed afterward, and also replaces kube-proxy
       podSubnets: [10.244.0.0/16]
       serviceSubnets: [10.96.0.0/12]
-      # The hosted service would learn every node's addresses, and the sites reach the outside through proxies only.
-      # KubePrism then knows the endpoint alone, which is the load balancers.
+      # The hosted discovery service would see every node's addresses, and the sites reach the Internet only by proxy.
+      # Without discovery, KubePrism uses only the endpoint, which is the load balancers.
       discovery: false
     zones:
       dc1:
@@ -48,7 +48,7 @@ config:
           ghcr.io: [https://ghcr.registry.dc2.example.internal]
           registry.k8s.io: [https://k8s.registry.dc2.example.internal]
         storage: true
-      dc3: # the quorum site: one control plane, one storage vote, no registry of its own
+      dc3: # the tiebreaker site: one control plane node, one storage vote and no registry mirror
         network: 10.10.3.0/24
         gateway: 10.10.3.1
         nameservers: [10.10.3.2]
@@ -61,7 +61,7 @@ config:
         storage: true
     apiServer:
       loadBalancers: [10.10.100.11, 10.10.100.12]
-      oidc: # Entra ID. oid never changes and is never given to another person, as a mail address can be.
+      oidc: # Entra ID. Unlike an email address, oid never changes and is never reassigned.
         issuer: https://login.microsoftonline.com/6d1f2c1e-5b0a-4c57-9a43-0e7c2b9d4f10/v2.0
         clientId: 0b8f6a52-93c4-4e0d-8d3a-7f21c5e6a9b4
         usernameClaim: oid
@@ -69,10 +69,10 @@ config:
         groupsClaim: groups
         groupsPrefix: "entra:"
     kubelet:
-      # Serving certificates from the cluster's CA, which metrics-server asks for.
+      # metrics-server needs kubelet serving certificates that the cluster CA has signed.
       servingCertificates: { approver: v0.10.0, metricsServer: v0.8.1 }
-    firewall: # ingress to the nodes; what is needed between them is let in by itself
-      talosApi: [10.10.200.0/24] # operators, and where Pulumi runs
+    firewall: # ingress to the nodes; required traffic between nodes is always allowed
+      talosApi: [10.10.200.0/24] # operators, and the hosts that run Pulumi
       kubernetesApi: [10.10.200.0/24]
       kubelet: [10.10.210.0/28] # monitoring
     images:
@@ -80,7 +80,7 @@ config:
     rollout: { workersAtOnce: 2 }
     platform:
       kind: bare-metal
-      link: # two ports, one LACP bond; the nodes' network is a VLAN on it
+      link: # an LACP bond of two ports, with the node network as a VLAN on it
         name: bond0
         mtu: 9000
         bond:
@@ -91,7 +91,7 @@ config:
         vlan: { id: 110, mtu: 1500 }
       volumes:
         local: { disk: local, filesystem: xfs, minSize: 500GiB } # /var/mnt/local on every worker
-    # Disks that are not named here, the storage cluster's among them, are never touched.
+    # Disks that are not listed here, including those of the storage cluster, are never touched.
     nodes:
       - name: cp-01
         role: controlplane
@@ -194,7 +194,7 @@ config:
         disks:
           system: { busPath: /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0 }
         installDisk: system
-        link: # another model of machine: its ports are elsewhere
+        link: # a different server model, whose ports have other bus paths
           name: bond0
           mtu: 9000
           bond:

@@ -1,26 +1,26 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# A cluster on Scaleway: three control planes behind a private load balancer, two system nodes, no machine with a public address.
-# `make rehearse STACK=staging` brings it up on simulated machines, under these addresses, without touching anything.
+# A cluster on Scaleway: three control plane nodes behind a private load balancer, and two system nodes. No node has a public address.
+# `make rehearse STACK=staging` deploys it to simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: staging
     versions:
-      talos: v1.13.9 # what runs; an upgrade is this line
+      talos: v1.13.9 # change this to upgrade Talos
       kubernetes: v1.36.2
-      contract: v1.13 # the Talos minor version the cluster was created with; it stays
+      contract: v1.13 # the Talos minor version the cluster was created with; do not change it
     secrets: { generate: true }
     endpoint: https://172.16.20.5:6443
     apiServer: { loadBalancers: [172.16.20.5] }
     network:
-      nodes: 172.16.20.0/24 # Scaleway keeps the first two and the last two addresses
+      nodes: 172.16.20.0/24 # Scaleway reserves the first two and last two addresses
       discovery: false
-#      cni: none # Cilium comes with the charts below
+#      cni: none # the charts below install Cilium
     images:
       default: { extensions: [siderolabs/gvisor, siderolabs/kata-containers] }
     manifests:
-      folders: [scaleway, runtime-classes] # the cloud controller manager; what pods name to run in gVisor or Kata
-# Cilium in place of flannel, and the driver for volumes: take the # away in front of the indented lines, here and above, before the first
-# `up`. Then `talos-stacks manifests update --stack staging` fetches the charts, and renders them into files that are kept.
+      folders: [scaleway, runtime-classes] # the cloud controller manager, and RuntimeClasses for gVisor and Kata
+# To replace Flannel with Cilium and add the CSI driver, uncomment the indented lines here and above before the first `up`.
+# Then run `talos-stacks manifests update --stack staging` to download the charts and render them into files to commit.
 #      charts:
 #        cilium:
 #          repository: https://helm.cilium.io
@@ -29,7 +29,7 @@ config:
 #          values:
 #            ipam: { mode: kubernetes }
 #            kubeProxyReplacement: true
-#            k8sServiceHost: localhost # KubePrism, which is there before any Service
+#            k8sServiceHost: localhost # KubePrism, which works before any Service does
 #            k8sServicePort: 7445
 #            cgroup: { autoMount: { enabled: false }, hostRoot: /sys/fs/cgroup }
 #            securityContext:
@@ -43,14 +43,14 @@ config:
 #          digest: sha256:3625a94c60e773a097dcbf9c91439e4f230449e15eb6b1d9c90f23343764c15b
 #          values: { controller: { scaleway: { existingSecretName: scaleway-secret } } }
     platform:
-      kind: scaleway # its keys: pulumi config set --secret scalewayAccessKey, and scalewaySecretKey
+      kind: scaleway # set scalewayAccessKey and scalewaySecretKey with: pulumi config set --secret
       project: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40
       zone: fr-par-1
-      foundation: staging-foundation # Pulumi.staging-foundation.yaml: the private network and its gateway are there
+      foundation: staging-foundation # Pulumi.staging-foundation.yaml provides the private network and gateway
       gateway: { address: 203.0.113.10 }
-      # Where `make up` does not run inside of the private network, it needs a way to the machines: talosApi: { open: during-up }
+      # To run `make up` from outside the private network, enable gateway port forwards: talosApi: { open: during-up }
       loadBalancer: LB-S
-    nodes: # system nodes are for what the cluster itself needs: your own programs run on machines with `role: worker`
+    nodes: # system nodes run cluster add-ons; add nodes with `role: worker` for your own workloads
       - { name: staging-controlplane-01, role: controlplane, address: 172.16.20.11, type: PRO2-XXS }
       - { name: staging-controlplane-02, role: controlplane, address: 172.16.20.12, type: PRO2-XXS }
       - { name: staging-controlplane-03, role: controlplane, address: 172.16.20.13, type: PRO2-XXS }

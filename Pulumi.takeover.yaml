@@ -1,52 +1,52 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# A kubeadm cluster on OpenStack that becomes Talos in place, machine by machine: docs/kubeadm.md.
-# `make rehearse STACK=takeover` shows the whole way: the lab has the real kubeadm make the old cluster.
+# Migrates a kubeadm cluster on OpenStack to Talos in place, one machine at a time (docs/kubeadm.md).
+# `make rehearse STACK=takeover` simulates the whole migration. The lab creates the old cluster with the real kubeadm.
 config:
   talos-stacks:cluster:
     name: takeover
     versions:
       talos: v1.13.9
-      kubernetes: v1.35.4 # what runs; upgrades come after the move
+      kubernetes: v1.35.4 # the running version; upgrade after the migration
       contract: v1.13
-    secrets: { importFrom: machineSecrets } # the CAs and keys that run: `talos-stacks kubeadm import` brings them
-    endpoint: https://k8s.example.net:6443 # where clients ask today
+    secrets: { importFrom: machineSecrets } # the existing CAs and keys, stored by `talos-stacks kubeadm import`
+    endpoint: https://k8s.example.net:6443 # the endpoint that clients already use
     network:
       nodes: 10.30.0.0/24
       gateway: 10.30.0.1
       nameservers: [10.30.0.1]
-      cni: none # the one that runs stays, and so does kube-proxy
+      cni: none # keep the existing CNI and kube-proxy
       kubeProxy: false
     apiServer:
       certSANs: [127.0.0.1, localhost]
       loadBalancers: [10.30.0.5]
-      encryption: none # kubeadm's API servers could not read it; afterwards: docs/kubeadm.md, Encryption at rest
+      encryption: none # the kubeadm API servers could not decrypt Secrets; enable it later (docs/kubeadm.md, Encryption at rest)
     platform:
       kind: openstack
       authUrl: https://cloud.example.net:5000/v3
       region: RegionOne
-      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # its secret: pulumi config set --secret openstackSecret
+      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # set its secret with: pulumi config set --secret openstackSecret
       network: { id: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c11, subnet: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c12 }
       loadBalancerPool: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c13
-    backup: # a snapshot of etcd comes before the first machine; `talos-stacks etcd key` makes the key of your own stack
+    backup: # an etcd snapshot is taken before the first node joins; create your own key with `talos-stacks etcd key`
       recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]
       to: s3://backups/takeover
     kubeadm:
-      nodes: # with its server, the run stops a machine itself
+      nodes: # with a server ID, the update stops the machine itself
         - { name: master-1, role: controlplane, address: 10.30.0.11, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c21 }
         - { name: master-2, role: controlplane, address: 10.30.0.12, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c22 }
         - { name: master-3, role: controlplane, address: 10.30.0.13, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c23 }
         - { name: node-1, role: worker, address: 10.30.0.21, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c24 }
         - { name: node-2, role: worker, address: 10.30.0.22, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c25 }
-      # configuration: kubeadm-config.yaml # the ConfigMap of your cluster: the preview refuses what Talos cannot do of it
+      # configuration: kubeadm-config.yaml # your cluster's ConfigMap; the preview rejects settings that Talos cannot reproduce
       waivers:
         - { check: clock, reason: all servers follow the time servers of the cloud }
         - { check: node-ports, reason: all servers share a subnet and its security groups }
         - { check: endpoint-health, reason: the monitor of the pool opens a connection and asks nothing }
-    nodes: # control planes at new addresses join before the old ones go
+    nodes: # control plane nodes with new addresses join before the old ones are removed
       - { name: takeover-controlplane-01, role: controlplane, address: 10.30.0.31, flavor: m1.large, replaces: master-1 }
       - { name: takeover-controlplane-02, role: controlplane, address: 10.30.0.32, flavor: m1.large, replaces: master-2 }
       - { name: takeover-controlplane-03, role: controlplane, address: 10.30.0.33, flavor: m1.large, replaces: master-3 }
-      - name: takeover-worker-01 # gets the address of the old one, with its port
+      - name: takeover-worker-01 # reuses the old machine's address and port
         role: worker
         address: 10.30.0.21
         port: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c31

@@ -1,4 +1,4 @@
-"""How a disk is told from every other one: by where it is or what it is, never by the order of finding."""
+"""Select a disk by its location or identity, never by a device name that depends on discovery order."""
 
 import re
 from typing import Annotated, Any, Literal, Self
@@ -10,72 +10,72 @@ from talos_stacks.topology.model import Model, refuse
 from talos_stacks.topology.types import Text
 
 _IDENTIFYING = ("bus_path", "serial", "wwid", "uuid", "path")
-_CURE = "add busPath, serial or wwid, as talosctl get disks shows them"
-_BY_HARDWARE = "write its busPath, serial or wwid, or its link in /dev/disk/by-id"
+_SELECTOR_HINT = "add busPath, serial or wwid, as shown by talosctl get disks"
+_PATH_HINT = "use its busPath, serial or wwid, or its link in /dev/disk/by-id"
 
 
 class Disk(Model):
-    """One disk. At least one key must identify it alone; model and type only narrow the choice."""
+    """A disk selector. One of busPath, serial, wwid, uuid and path is required; model and type only narrow it."""
 
     bus_path: Text | None = None
-    """Where it is plugged in, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0/."""
+    """The disk's bus path, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0/."""
     serial: Text | None = None
-    """Its serial number."""
+    """The disk's serial number, as shown by `talosctl get disks`."""
     wwid: Text | None = None
-    """Its world-wide id, such as naa.5002538e40f1a2b3."""
+    """The disk's World Wide Identifier, such as naa.5002538e40f1a2b3."""
     uuid: Text | None = None
-    """Its UUID."""
+    """The disk's UUID, as shown by `talosctl get disks`."""
     path: Text | None = None
-    """Its link in /dev/disk/by-id or /dev/disk/by-path."""
+    """A stable link to the disk in /dev/disk/by-id or /dev/disk/by-path."""
     model: Text | None = None
-    """Its model."""
+    """The disk's model name. It narrows the selection but does not identify a disk."""
     type: Literal["hdd", "ssd", "nvme", "sd"] | None = None
-    """Its type."""
+    """The disk's type. It narrows the selection but does not identify a disk."""
 
     @field_validator("path")
     @classmethod
-    def _path_is_stable(cls, path: str | None) -> str | None:
-        return path if path is None else _stable(path)
+    def _validate_path(cls, path: str | None) -> str | None:
+        return path if path is None else _parse_stable_path(path)
 
     @model_validator(mode="after")
-    def _selects_one(self) -> Self:
-        given = {key: value for key in _IDENTIFYING if (value := getattr(self, key)) is not None}
-        if not given:
-            refuse("can select more than one disk, and Talos erases the one it takes", _CURE, hidden=True)
-        for key, value in given.items():
+    def _validate_unique(self) -> Self:
+        identifiers = {key: value for key in _IDENTIFYING if (value := getattr(self, key)) is not None}
+        if not identifiers:
+            refuse("may match several disks, and Talos erases the one it picks", _SELECTOR_HINT, hidden=True)
+        for key, value in identifiers.items():
             if re.search(r"[*?\[]", value):
                 refuse(
-                    f"has a pattern in {'busPath' if key == 'bus_path' else key}, which can select more than one disk",
-                    "write it whole",
+                    f"has a wildcard in {'busPath' if key == 'bus_path' else key}, which may match several disks",
+                    "use the exact value",
                     hidden=True,
                 )
         return self
 
     @property
     def identity(self) -> str:
-        """The first of its keys that identifies it."""
+        """The value of the first identifying key."""
         return next(str(value) for key in _IDENTIFYING if (value := getattr(self, key)) is not None)
 
 
 def same_disk(one: Disk, other: Disk) -> bool:
-    """Whether both surely select the same disk."""
+    """Return whether two selectors certainly match the same disk."""
     return any(getattr(one, key) is not None and getattr(one, key) == getattr(other, key) for key in _IDENTIFYING)
 
 
-def _stable(path: str) -> str:
+def _parse_stable_path(path: str) -> str:
     if re.match(r"/dev/disk/by-(id|path)/.", path):
         return path
     if path.startswith("/dev/"):
-        refuse("is a name that another disk can have after a reboot", _BY_HARDWARE)
-    return refuse("is not a path of a disk", _BY_HARDWARE)
+        refuse("may refer to a different disk after a reboot", _PATH_HINT)
+    return refuse("is not a disk path", _PATH_HINT)
 
 
 def _from_path(raw: object) -> object:
-    return {"path": _stable(raw)} if isinstance(raw, str) else raw
+    return {"path": _parse_stable_path(raw)} if isinstance(raw, str) else raw
 
 
 class _PathOrSelector:
-    """Lets the JSON schema say that a path alone is enough."""
+    """Makes the JSON schema accept a plain path in place of a selector."""
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         return {"anyOf": [{"type": "string", "minLength": 1}, handler(core)]}

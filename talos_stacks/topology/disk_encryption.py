@@ -1,4 +1,4 @@
-"""How the disks of a machine are encrypted: what opens them."""
+"""The keys that unlock a node's encrypted disks."""
 
 from typing import Annotated, Self
 
@@ -8,23 +8,24 @@ from talos_stacks.topology.model import Model, refuse
 from talos_stacks.topology.types import Flag, Https, matching, typed
 
 _KEY = r"[A-Za-z][A-Za-z0-9_-]*"
-_KEY_NAME = matching(_KEY, "the name of a secret", "write a letter first, then letters, digits, - and _")
+_KEY_NAME = matching(_KEY, "a valid secret name", "start with a letter, and use only letters, digits, - and _")
 
 
 class DiskEncryption(Model):
-    """Keys to the disks of a machine, each of which opens them. Talos encrypts a partition when it makes it."""
+    """Disk encryption keys, any one of which unlocks the disks. Talos encrypts a partition only when creating it."""
 
     tpm: Flag = False
-    """A key that the machine's TPM seals; its image is one with secureBoot."""
+    """Use a key sealed by the node's TPM. Requires an image with `secureBoot`."""
     kms: Https | None = Field(default=None, examples=["https://kms.example.net:4050"])
-    """The URL of a server that seals a key. The machine boots only while that answers, if it has no other key."""
+    """The URL of a Talos KMS server that seals a key. Without another key, the node boots only while it is up."""
     node_id: Flag = Field(default=False, alias="nodeID")
-    """A key made of the machine's UUID: it protects a disk that is taken away from its machine."""
+    """Use a key derived from the machine's UUID. This protects only a disk that is removed from its machine."""
     passphrase: Annotated[str, *typed(_KEY_NAME, "diskPassphrase", _KEY)] | None = None
-    """The secret of this stack that opens all but the partition STATE too: beside that one Talos keeps it in clear."""
+    """The name of a stack secret that holds a recovery passphrase. It does not unlock the STATE partition, because
+    Talos would store it there in plaintext."""
 
     @model_validator(mode="after")
-    def _opens_state(self) -> Self:
+    def _validate_automatic_key(self) -> Self:
         if not (self.tpm or self.kms or self.node_id):
-            refuse("has no key with which the machine opens its disk by itself", "add tpm, kms or nodeID", hidden=True)
+            refuse("has no key that lets the node unlock its disks at boot", "add tpm, kms or nodeID", hidden=True)
         return self

@@ -1,124 +1,134 @@
-"""Pydantic's errors in our words, in this one place: nothing of its wording reaches a person."""
+"""Convert pydantic errors to findings. Pydantic's own wording is never shown to users."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
-from talos_stacks.findings import NOTHING, Finding, Path, near, nearest
-from talos_stacks.topology.hints import for_key, for_missing, for_number, for_value, renamed
+from talos_stacks.findings import NOTHING, Finding, Path, nearest, show
+from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, number_hint, value_hint
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 
-_OPTIONAL = ", or leave it out"
-_WHOLE = ("int_type", "int_parsing_size", "int_from_float")
-Words = tuple[object, str, str]
-"""The value to show, the message and the cure."""
+_OPTIONAL = ", or remove the key"
+_INTEGER_ERRORS = ("int_type", "int_parsing_size", "int_from_float")
+_Parts = tuple[object, str, str]
+"""The value to show, the message and the hint."""
 
 
-def follows(error: ErrorDetails) -> bool:
-    """Whether an error only follows from another one, and says nothing by itself."""
-    if error["type"] == "too_short":  # Entries that are faulty are not counted.
+def is_consequence(error: ErrorDetails) -> bool:
+    """Return whether an error is only a consequence of another one."""
+    if error["type"] == "too_short":  # pydantic does not count invalid entries
         return bool(len(error["input"]) >= error["ctx"]["min_length"])
     return error["type"] in ("consequence", "default_factory_not_called")
 
 
-def translate(error: ErrorDetails, loc: Path, shape: type[BaseModel], beside: Collection[str] = ()) -> Finding:
-    """Return the fault that an error at ``loc`` of the file means; ``beside`` are the keys around it."""
+def to_finding(error: ErrorDetails, loc: Path, model: type[BaseModel], sibling_keys: Collection[str] = ()) -> Finding:
+    """Convert an error at ``loc`` in the stack file. ``sibling_keys`` holds the other keys of the same mapping."""
     kind, value, context = error["type"], error["input"], error.get("ctx", {})
-    if value is None and kind in ("refused", "bool_type", "int_type", "literal_error"):
-        value, message, cure = _empty(loc, shape)
+    if value is None and kind in ("refused", "unknown_choice", "bool_type", "int_type", "literal_error"):
+        value, message, cure = _empty(loc, model)
     elif kind == "refused":
         value, message, cure = NOTHING if context["hidden"] else value, context["message"], context["cure"]
+    elif kind == "unknown_choice":
+        return unknown_choice(loc, value, context["noun"], context["choices"])
+    elif kind == "literal_error":
+        return _invalid_literal(loc, value, context["expected"])
     elif kind == "missing":
-        value, message, cure = _missing(loc, shape, error["input"])
+        value, message, cure = _missing(loc, model, error["input"])
     elif kind in ("extra_forbidden", "invalid_key"):
-        value, message, cure = _unknown_key(loc, shape, beside)
+        value, message, cure = _unknown_key(loc, model, sibling_keys)
     else:
-        value, message, cure = _misfit(kind, value, context)
-        if kind in _WHOLE and isinstance(value, str):
-            cure = for_number(loc[-1], value) or cure
-        field = field_at(shape, loc)
+        value, message, cure = _type_or_range_error(kind, value, context)
+        if kind in _INTEGER_ERRORS and isinstance(value, str):
+            cure = number_hint(loc[-1], value) or cure
+        field = field_at(model, loc)
         if not loc or (field is not None and field.is_required()):
             cure = cure.removesuffix(_OPTIONAL)
-    return Finding.at(loc, value, message, for_value(loc, cure))
+    return Finding.at(loc, value, message, value_hint(loc, cure))
 
 
-def _misfit(kind: str, value: object, context: Mapping[str, Any]) -> Words:
-    """What is wrong with a value of another type or size."""
-    shown = NOTHING if isinstance(value, dict | list) else value  # the message says what it is
+def unknown_choice(loc: Path, value: object, noun: str, choices: Sequence[str]) -> Finding:
+    """Report a value that is not one of ``choices``, and suggest the most similar one."""
+    suggestion = nearest(value, choices) if isinstance(value, str) else ""
+    start = f'did you mean "{suggestion}"? Valid' if suggestion else "valid"
+    cure = value_hint(loc, f"{start} {noun}s: {', '.join(choices)}")
+    finding = Finding.at(loc, value, f"is not a valid {noun}", cure)
+    # Quote the value only if it is shown as it is, and not shortened, escaped or hidden.
+    return replace(finding, message=f'unknown {noun} "{value}"') if show(value) == value else finding
+
+
+def _type_or_range_error(kind: str, value: object, context: Mapping[str, Any]) -> _Parts:
+    """Describe a value of the wrong type or size."""
+    shown = NOTHING if isinstance(value, dict | list) else value  # the message names the type
     match kind:
         case "bool_type":
-            return shown, f"is {_a(value)}, not true or false", "write true or false, without quotes"
+            return shown, f"is {_type_name(value)}, not a boolean", "use true or false, without quotes"
         case "greater_than_equal":
-            return value, "is too small", f"write {context['ge']} or more"
+            return value, "is too small", f"use {context['ge']} or more"
         case "less_than_equal":
-            return value, "is too large", f"write {context['le']} or less"
+            return value, "is too large", f"use {context['le']} or less"
         case "too_short":
-            return NOTHING, "has too few entries", f"give at least {context['min_length']}"
+            return NOTHING, "has too few entries", f"list at least {context['min_length']}"
         case "too_long":
-            return NOTHING, "has too many entries", f"give at most {context['max_length']}"
-        case "literal_error":
-            return _choice(value, context)
+            return NOTHING, "has too many entries", f"list at most {context['max_length']}"
         case "model_type" | "model_attributes_type" | "dict_type":
-            return NOTHING, f"is {_a(value)}, not a mapping", "write its keys below it" + _OPTIONAL
+            return NOTHING, f"is {_type_name(value)}, not a mapping", "indent its keys below it" + _OPTIONAL
         case "tuple_type":
-            return NOTHING, f"is {_a(value)}, not a list", "write its entries below it, each after a hyphen"
-    if kind in _WHOLE:
-        return shown, f"is {_a(value)}, not a whole number", "write digits without quotes"
-    return value, "cannot be used here", "see docs/stack.schema.json for what can"
+            return NOTHING, f"is {_type_name(value)}, not a list", "put each entry on its own line, after a hyphen"
+    if kind in _INTEGER_ERRORS:
+        return shown, f"is {_type_name(value)}, not an integer", "use digits only, without quotes"
+    return value, "is not valid here", "see docs/stack.schema.json for the allowed values"
 
 
-def _missing(loc: Path, shape: type[BaseModel], beside: object) -> Words:
-    field = field_at(shape, loc)
+def _missing(loc: Path, model: type[BaseModel], sibling_keys: object) -> _Parts:
+    field = field_at(model, loc)
     example = example_of(field, first=True) if field else None
-    words = example if isinstance(example, str) else json.dumps(example)
-    return NOTHING, "is missing", for_missing(loc, beside, f"give it, such as {words}")
+    shown = example if isinstance(example, str) else json.dumps(example)
+    return NOTHING, "is missing", missing_key_hint(loc, sibling_keys, f"add it (example: {shown})")
 
 
-def _empty(loc: Path, shape: type[BaseModel]) -> Words:
-    field = field_at(shape, loc)
+def _empty(loc: Path, model: type[BaseModel]) -> _Parts:
+    field = field_at(model, loc)
     example = example_of(field, first=True) if field else None
-    such = f", such as {example}" if isinstance(example, str | int) else ""
+    such_as = f" such as {example}" if isinstance(example, str | int) else ""
     optional = field is not None and not field.is_required()
-    return NOTHING, "is empty", f"give it{such}{_OPTIONAL if optional else ''}"
+    return NOTHING, "is empty", f"set a value{such_as}{_OPTIONAL if optional else ''}"
 
 
-def _unknown_key(loc: Path, shape: type[BaseModel], beside: Collection[str]) -> Words:
-    key, keys = str(loc[-1]), keys_at(shape, loc[:-1])
-    hint = for_key(key, keys)
+def _unknown_key(loc: Path, model: type[BaseModel], sibling_keys: Collection[str]) -> _Parts:
+    key, keys = str(loc[-1]), keys_at(model, loc[:-1])
+    hint = key_hint(key, keys)
     if hint:
         cure = hint
-    elif new := renamed(key, keys):
-        cure = f"write {new}, which is its name now"
-    elif close := nearest(key, keys_at(shape, loc[:-1], beside)):
-        cure = f"write {close}"
+    elif new := current_name(key, keys):
+        cure = f'it was renamed to "{new}"'
+    elif suggestion := nearest(key, keys_at(model, loc[:-1], sibling_keys)):
+        cure = f'did you mean "{suggestion}"?'
     else:
-        cure = f"take it out; the keys here are {', '.join(keys)}"
-    return NOTHING, "is not a key here", cure
+        cure = f"valid keys: {', '.join(keys)}"
+    return NOTHING, "unknown key", cure
 
 
-def _choice(value: object, context: Mapping[str, Any]) -> Words:
-    words = re.sub("True|False", lambda found: found[0].lower(), context["expected"])
-    expected = words.replace("'", "").replace(" or ", ", ").split(", ")
-    if isinstance(value, str) and value in expected:
-        return value, "is text", "write it without quotes"
-    guess = near(value, expected) if isinstance(value, str) else ""
-    if len(expected) == 1:
-        return value, f"is not {expected[0]}", f"write {expected[0]}"
-    return value, f"is not one of {', '.join(expected)}", f"write one of them{guess}"
+def _invalid_literal(loc: Path, value: object, expected: str) -> Finding:
+    lowered = re.sub("True|False", lambda match: match[0].lower(), expected)
+    choices = lowered.replace("'", "").replace(" or ", ", ").split(", ")
+    if isinstance(value, str) and value in choices:
+        return Finding.at(loc, value, "is a string", "remove the quotes")
+    return unknown_choice(loc, value, "value", choices)
 
 
-def _a(value: object) -> str:
+def _type_name(value: object) -> str:
     match value:
         case None:
             return "empty"
         case str():
-            return "text"
+            return "a string"
         case bool():
             return "a boolean"
         case int() | float():

@@ -1,8 +1,8 @@
-"""The system extensions that Sidero Labs publishes, and the Talos minor version 1.x that each came with.
+"""The official Talos system extensions, each with the Talos 1.x minor version that introduced it.
 
-The Image Factory names an unknown extension only when the image is fetched, in the middle of a run; this list says it
-before. It was read from the build lists of the release branches 1.10 to 1.14 of siderolabs/extensions. When a new
-extension is out, it is one line here.
+The Image Factory reports an unknown extension only when the image is downloaded, in the middle of an update. This list
+catches it earlier. It comes from the build lists of siderolabs/extensions, release branches 1.10 to 1.14. Add new
+extensions here as they are published.
 """
 
 _SINCE = {

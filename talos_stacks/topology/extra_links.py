@@ -1,10 +1,11 @@
-"""The links of a machine beside the one that holds its address: for storage, for virtual machines."""
+"""Additional network links of a node, such as for storage or for virtual machines."""
 
 from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network, ip_interface
 from typing import Annotated, Self
 
 from pydantic import AfterValidator, Field, model_validator
 
+from talos_stacks.findings import join_names
 from talos_stacks.topology.ip_families import is_beside
 from talos_stacks.topology.link import ETHERNET, Bond, Mtu, Port
 from talos_stacks.topology.model import Model, refuse
@@ -25,141 +26,139 @@ from talos_stacks.topology.types import (
 
 
 def _parse_interface(raw: object) -> IPv4Interface | IPv6Interface:
-    """Take an address with the prefix length of its network."""
+    """Parse an address with a prefix length."""
     if isinstance(raw, IPv4Interface | IPv6Interface):
         return raw
-    given = text(raw, "an address")
+    value = text(raw, "an address")
     try:
-        found = ip_interface(given)
+        interface = ip_interface(value)
     except ValueError:
-        refuse("is not an address", "write it with a prefix length, such as 10.20.0.12/24")
-    if "/" not in given:
-        refuse("has no prefix length", f"write that of its network, such as {given}/24")
-    parse_ip(str(found.ip))
-    network = found.network
-    if found.ip.is_loopback:
-        refuse("is an address that each machine has for itself", "write one that others reach")
-    if network.num_addresses > 2 and found.ip in (network.network_address, network.broadcast_address):
-        refuse(f"is the first or last address of {network}, which is no machine's", "write one in between")
-    return found
+        refuse("is not a valid address", "use CIDR notation, such as 10.20.0.12/24")
+    if "/" not in value:
+        refuse("has no prefix length", f"add the network's prefix length, such as {value}/24")
+    parse_ip(str(interface.ip))
+    network = interface.network
+    if interface.ip.is_loopback:
+        refuse("is a loopback address", "use an address that other hosts can reach")
+    if network.num_addresses > 2 and interface.ip in (network.network_address, network.broadcast_address):
+        refuse(f"is the network or broadcast address of {network}", "use a host address")
+    return interface
 
 
 def _parse_destination(raw: object) -> IPv4Network | IPv6Network:
-    """Take a network behind a router; refuse everywhere."""
+    """Parse a route destination. A default route is rejected."""
     network = parse_any_network(raw)
     if network.prefixlen == 0:
-        refuse(
-            "is everywhere, and the default route is on the link of the node's address", "name the networks behind it"
-        )
+        refuse("is a default route, which belongs on the node's primary link", "list the specific networks")
     return network
 
 
 _NAME = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}"
 LinkName = Annotated[
-    str, *typed(matching(_NAME, "the name of a link", "write letters, digits, - and _, at most 15"), "enp4s0", _NAME)
+    str, *typed(matching(_NAME, "a valid link name", "use at most 15 letters, digits, - and _"), "enp4s0", _NAME)
 ]
 _Address = Annotated[IPv4Interface | IPv6Interface, *typed(_parse_interface, "10.20.0.12/24")]
 
 
 class Route(Model):
-    """Where packets go that are for another network."""
+    """A static route."""
 
     to: Annotated[IPv4Network | IPv6Network, *typed(_parse_destination, "10.21.0.0/16")]
-    """The network."""
+    """The destination network in CIDR notation. A default route is not allowed here."""
     via: AnyAddress = Field(examples=["10.20.0.1"])
-    """The router, which is on the link's own network."""
+    """The gateway address, which must be in one of the link's networks."""
 
     @model_validator(mode="after")
-    def _is_of_one_family(self) -> Self:
+    def _validate_family(self) -> Self:
         if self.to.version != self.via.version:
-            refuse(f"leads to {self.to} through {self.via}", "name a router of the same family", hidden=True)
+            refuse(f"routes {self.to} via {self.via}", "use a gateway of the same IP family", hidden=True)
         return self
 
 
 class Addressed(Model):
-    """What has addresses: a link, or a VLAN on it."""
+    """The settings that links and VLANs have in common."""
 
     addresses: Annotated[tuple[_Address, ...], AfterValidator(distinct)] = ()
-    """Its addresses, each with the prefix length of its network."""
+    """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
     dhcp: Flag = False
-    """Whether it asks a DHCP server; the default route that comes with the address stays behind the node's own."""
+    """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
     routes: Annotated[tuple[Route, ...], AfterValidator(distinct)] = ()
-    """What is reached through it beside its own networks."""
+    """Static routes to networks that are reached through this link."""
     mtu: Mtu | None = None
-    """The largest packet in bytes; 1500 when left out."""
+    """The MTU in bytes. Defaults to 1500."""
 
     @model_validator(mode="after")
-    def _reaches_its_routers(self) -> Self:
+    def _validate_gateways(self) -> Self:
         for route in self.routes:
-            if any(route.via == each.ip for each in self.addresses):
-                refuse(f"has a route through {route.via}, which is its own address", "name the router", hidden=True)
-            if not self.dhcp and not any(is_beside(route.via, each.network) for each in self.addresses):
-                cure = f"give it an address in the network of {route.via}, or a router that it reaches"
-                refuse(f"has a route through {route.via}, which is in none of its networks", cure, hidden=True)
+            if any(route.via == address.ip for address in self.addresses):
+                refuse(f"has a route via its own address {route.via}", "use the gateway's address", hidden=True)
+            if not self.dhcp and not any(is_beside(route.via, address.network) for address in self.addresses):
+                cure = f"add an address in the network of {route.via}, or use a gateway that the link can reach"
+                refuse(f"has a route via {route.via}, which is not in any of its networks", cure, hidden=True)
         return self
 
 
 class OtherVlan(Addressed):
-    """A tagged network on a link."""
+    """A tagged VLAN on an additional link."""
 
     id: Annotated[Whole, Field(ge=1, le=4094)] = Field(examples=[110])
-    """Its number."""
+    """The VLAN ID."""
 
 
 class SelectedPort(Model):
-    """One port by what it is, and not by the name that the kernel gives it."""
+    """A physical port, selected by its hardware rather than by its kernel name."""
 
     mac: Mac | None = None
-    """Its MAC address."""
+    """The port's MAC address."""
     bus_path: Port | None = None
-    """Where it is plugged in."""
+    """The port's bus path, as shown by `talosctl get links -o yaml`."""
     driver: Text | None = None
-    """The driver of the kernel, where no other port has the same."""
+    """The port's kernel driver. Use it only if no other port has the same driver."""
 
     @model_validator(mode="after")
-    def _selects(self) -> Self:
+    def _validate_not_empty(self) -> Self:
         if not (self.mac or self.bus_path or self.driver):
-            refuse("selects no port", "give its mac, its busPath or its driver", hidden=True)
+            refuse("selects no port", "set mac, busPath or driver", hidden=True)
         return self
 
 
 class Bridge(Model):
-    """A switch in the machine, such as for virtual machines."""
+    """A Linux bridge, such as for virtual machines."""
 
     ports: Annotated[tuple[Interface, ...], AfterValidator(distinct)] = ()
-    """The links that are plugged into it, by the kernel's names."""
+    """The links to attach to the bridge, by kernel name."""
     stp: Flag = False
-    """Whether it speaks the spanning tree protocol."""
+    """Enable the Spanning Tree Protocol."""
 
 
 class OtherLink(Addressed):
-    """One more link of a machine: a port by the kernel's name, unless it says what else it is."""
+    """An additional link. It is the physical port of that kernel name, unless port, bond, bridge or dummy is set."""
 
     port: SelectedPort | None = None
-    """The port it is, where the kernel's name is not sure."""
+    """Select the physical port by hardware, for when its kernel name is not stable."""
     bond: Bond | None = None
-    """The ports it is made of."""
+    """Make this link a bond of several ports."""
     bridge: Bridge | None = None
-    """What it connects."""
+    """Make this link a bridge."""
     dummy: Flag = False
-    """Whether it is no port at all: an address that is there whatever the cables do."""
+    """Make this a dummy link, whose addresses do not depend on any cable and may be the same on many nodes."""
     vlans: tuple[OtherVlan, ...] = ()
-    """The tagged networks on it. The link of the node's own address can be here for them alone."""
+    """Tagged VLANs on this link. The node's primary link may be listed in `otherLinks` with only this key."""
 
     @model_validator(mode="after")
-    def _is_one_thing(self) -> Self:
+    def _validate_link(self) -> Self:
         kinds = [kind for kind in ("port", "bond", "bridge", "dummy") if getattr(self, kind)]
         if len(kinds) > 1:
-            refuse(f"is {' and '.join(kinds)} at once", "write one of them", hidden=True)
+            refuse(f"sets {join_names(kinds)} together", "keep only one of them", hidden=True)
         ids = [vlan.id for vlan in self.vlans]
-        if again := {each for each in ids if ids.count(each) > 1}:
-            refuse(f"has the VLAN {min(again)} twice", "make one entry of them", hidden=True)
+        if duplicates := {vlan_id for vlan_id in ids if ids.count(vlan_id) > 1}:
+            refuse(f"lists VLAN {min(duplicates)} twice", "merge the two entries", hidden=True)
         if larger := [vlan for vlan in self.vlans if (vlan.mtu or 0) > (self.mtu or ETHERNET)]:
-            message = f"has the VLAN {larger[0].id} with an MTU of {larger[0].mtu}, and a smaller one itself"
-            refuse(message, f"give the link an mtu of {larger[0].mtu}", hidden=True)
+            message = f"has a smaller MTU than its VLAN {larger[0].id}, which has {larger[0].mtu}"
+            refuse(message, f"set the link's mtu to {larger[0].mtu}", hidden=True)
         return self
 
     @property
     def is_port(self) -> bool:
-        """Whether it is one port of the machine."""
+        """Whether this is a single physical port."""
         return not (self.bond or self.bridge or self.dummy)

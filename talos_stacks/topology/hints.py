@@ -1,4 +1,4 @@
-"""What to do about keys and values that people bring from other tools and that mean something different here."""
+"""Hints for keys and values that users bring from other tools, and that work differently here."""
 
 import re
 from collections.abc import Collection
@@ -7,45 +7,44 @@ from talos_stacks.compatibility import SUPPORT
 from talos_stacks.findings import Path
 from talos_stacks.versions import read_version
 
-_OWN_ADDRESSES = (
-    "take it out: the Talos API is reached at the control planes' own addresses, because a VIP or a load balancer "
-    "in front of it is gone when etcd is"
+_TALOS_ENDPOINT_HINT = (
+    "remove it: the Talos API is reached at the control plane nodes' own addresses, because a VIP or load balancer "
+    "goes down when etcd does"
 )
-_ONE_SOURCE = "take it out: address is the one source of a node's address, for the machine and its configuration"
-_ENCRYPTED = "take it out: secrets belong in the stack's encrypted configuration (pulumi config set --secret)"
-_MAPPINGS = (
-    "write pci: [{ mapping: gpu0 }] with a resource mapping from platform.pciMappings: Proxmox takes raw PCI "
-    "addresses from root's password only, not from an API token"
+_ADDRESS_HINT = "remove it: the address key sets a node's address, for both the machine and its config"
+_CREDENTIALS_HINT = "remove it: secrets belong in the encrypted stack config (pulumi config set --secret)"
+_PCI_HINT = (
+    "use pci: [{ mapping: gpu0 }] with a resource mapping from platform.pciMappings: Proxmox accepts raw PCI "
+    "addresses only with the root password, not with an API token"
 )
-_FROM_FACTORY = (
-    "take it out: images come from imageFactory by their schematic, in platform.imageFormat, which is never .xz"
-)
-_PLACES = {
-    "talosversion": "write versions.talos",
-    "kubernetesversion": "write versions.kubernetes",
-    "clustername": "write name",
-    "hostname": "write name",
-    "agent": "take it out: the guest agent is on where the image has siderolabs/qemu-guest-agent",
-    "installdisk": "take it out: the system disk follows from the VM, and bare-metal nodes alone choose one",
-    "machine": "take it out: VMs are q35, and machine configuration belongs in patches/",
+_IMAGE_HINT = "remove it: images are downloaded from imageFactory by schematic, in platform.imageFormat (never .xz)"
+_OTHER_HINTS = {
+    "talosversion": "use versions.talos",
+    "kubernetesversion": "use versions.kubernetes",
+    "clustername": "use name",
+    "hostname": "use name",
+    "agent": "remove it: the guest agent is enabled if the image has siderolabs/qemu-guest-agent",
+    "installdisk": "remove it: only bare-metal nodes select an install disk, and a VM uses its system disk",
+    "machine": "remove it: VMs always use q35, and machine config belongs in patches/",
 }
-_KEYS: dict[str, str] = {
-    **dict.fromkeys(("talosendpoint", "talosendpoints", "talosconfigendpoints"), _OWN_ADDRESSES),
-    **dict.fromkeys(("ip", "ipconfig", "ipconfigs", "addresses", "nics", "interfaces"), _ONE_SOURCE),
-    **dict.fromkeys(("apitoken", "token", "password", "username", "secret"), _ENCRYPTED),
-    **dict.fromkeys(("gpu", "pciid", "hostpci", "hostpcis", "id", "pcidevices"), _MAPPINGS),
-    **dict.fromkeys(("imageurl", "imagefile", "iso"), _FROM_FACTORY),
-    **_PLACES,
+_KEY_HINTS: dict[str, str] = {
+    **dict.fromkeys(("talosendpoint", "talosendpoints", "talosconfigendpoints"), _TALOS_ENDPOINT_HINT),
+    **dict.fromkeys(("ip", "ipconfig", "ipconfigs", "addresses", "nics", "interfaces"), _ADDRESS_HINT),
+    **dict.fromkeys(("apitoken", "token", "password", "username", "secret"), _CREDENTIALS_HINT),
+    **dict.fromkeys(("gpu", "pciid", "hostpci", "hostpcis", "id", "pcidevices"), _PCI_HINT),
+    **dict.fromkeys(("imageurl", "imagefile", "iso"), _IMAGE_HINT),
+    **_OTHER_HINTS,
 }
-_OF_VMS = (_MAPPINGS, _PLACES["agent"], _PLACES["machine"])
-_KEYS_OF_VMS = frozenset(("pci", "mapping", "pciMappings"))
-"""Cures for what only Proxmox VE has, and keys that are beside such a thing."""
-_OF_MANY_DISKS = ("size", "name", "modalias")
-"""What Talos can select disks by, and many have in common."""
+_PROXMOX_HINTS = (_PCI_HINT, _OTHER_HINTS["agent"], _OTHER_HINTS["machine"])
+"""Hints that apply only to Proxmox VE."""
+_PROXMOX_KEYS = frozenset(("pci", "mapping", "pciMappings"))
+"""Keys that show that a mapping belongs to a Proxmox VE stack."""
+_AMBIGUOUS_DISK_KEYS = ("size", "name", "modalias")
+"""Talos disk selector keys whose values many disks share."""
 _RENAMED = {"rule": "check", "id": "mapping"}
-"""Keys that had another name in earlier releases, or have one elsewhere."""
-_VALUES: dict[Path, str] = {
-    ("network", "cni"): "write flannel, or none where Cilium or another one is installed afterwards",
+"""Keys that have another name in earlier releases or in other tools."""
+_VALUE_HINTS: dict[Path, str] = {
+    ("network", "cni"): "use flannel, or none if you install Cilium or another CNI yourself",
 }
 
 _UNITS: dict[str, tuple[str, dict[str, int]]] = {
@@ -53,44 +52,45 @@ _UNITS: dict[str, tuple[str, dict[str, int]]] = {
     "diskSize": ("GiB", {"g": 1, "t": 1024}),
     "timeout": ("seconds", {"s": 1, "m": 60, "h": 3600}),
 }
-"""Whole numbers that have a unit: which, and what others are in it, by their first letter."""
+"""Integer keys that have a unit: the unit's name, and conversion factors by the first letter of a suffix."""
 
 
-def for_number(key: object, text: str) -> str | None:
-    """Return the cure for a number that has its unit behind it: the same one in the key's own unit."""
+def number_hint(key: object, text: str) -> str | None:
+    """Return the hint for a number with a unit suffix, converted to the key's own unit."""
     match = re.fullmatch(r"([0-9]{1,9})\s*([a-z]+)\.?", text.strip().lower())
     if match is None or key not in _UNITS:
         return None
     unit, factors = _UNITS[str(key)]
     factor = factors.get(match[2][0])
-    number = f"write {int(match[1]) * factor}" if factor else "write the number alone"
-    return f"{number}: the unit is {unit}, and is not written"
+    advice = f"use {int(match[1]) * factor}" if factor else "use a plain number"
+    return f"{advice}: the value is in {unit}, without a suffix"
 
 
-def for_key(key: str, keys: Collection[str]) -> str | None:
-    """Return the cure for a key that is known from elsewhere, in a place with other ``keys``."""
-    if "wwid" in keys and key in _OF_MANY_DISKS:
-        return "take it out, as many disks can have the same: busPath, serial or wwid select one"
-    cure = _KEYS.get(key.lower().replace("_", "").replace("-", ""))
-    return None if cure in _OF_VMS and not _KEYS_OF_VMS.intersection(keys) else cure
+def key_hint(key: str, keys: Collection[str]) -> str | None:
+    """Return the hint for a key from another tool. ``keys`` are the valid keys at that location."""
+    if "wwid" in keys and key in _AMBIGUOUS_DISK_KEYS:
+        return "remove it, because many disks can share it: select a disk by busPath, serial or wwid"
+    cure = _KEY_HINTS.get(key.lower().replace("_", "").replace("-", ""))
+    return None if cure in _PROXMOX_HINTS and not _PROXMOX_KEYS.intersection(keys) else cure
 
 
-def renamed(key: str, keys: Collection[str]) -> str | None:
-    """Return the name that a key has now, where that is one of ``keys``."""
+def current_name(key: str, keys: Collection[str]) -> str | None:
+    """Return the current name of a renamed key, if that name is one of ``keys``."""
     new = _RENAMED.get(key)
     return new if new in keys else None
 
 
-def for_value(loc: Path, cure: str) -> str:
-    """Return the cure for a value at a place: a better one than the general ``cure`` where there is one."""
-    return _VALUES.get(loc, cure)
+def value_hint(loc: Path, cure: str) -> str:
+    """Return the specific hint for the value at ``loc``, or the generic ``cure`` if there is none."""
+    return _VALUE_HINTS.get(loc, cure)
 
 
-def for_missing(loc: Path, beside: object, cure: str) -> str:
-    """Return the cure for a missing key, from what is beside it: a better one than ``cure`` where there is one."""
-    if loc == ("versions", "kubernetes") and isinstance(beside, dict):
-        talos = read_version(beside.get("talos"))
+def missing_key_hint(loc: Path, siblings: object, cure: str) -> str:
+    """Return a specific hint for a missing key, based on its siblings, or the generic ``cure`` if there is none."""
+    if loc == ("versions", "kubernetes") and isinstance(siblings, dict):
+        talos = read_version(siblings.get("talos"))
         support = SUPPORT.get(talos.contract) if talos else None
         if support:
-            return f"Talos {talos} supports Kubernetes {support.kubernetes_from} to {support.kubernetes_to}: give one"
+            versions = f"{support.kubernetes_from} to {support.kubernetes_to}"
+            return f"set a version that Talos {talos} supports: {versions}"
     return cure

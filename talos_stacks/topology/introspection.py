@@ -1,4 +1,4 @@
-"""The models as a shape to look things up in: the field at a place, the keys that may be there, an example of it."""
+"""Look up fields, valid keys and example values in the topology models."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from talos_stacks.topology.topology import Topology
 
 
 class UnknownPlatform(Platform):
-    """Stands in for a platform that is not in the table, so that the rest of the file can be checked all the same."""
+    """Substitutes for an unknown platform, so that the rest of the file can still be validated."""
 
     model_config = ConfigDict(extra="ignore")
 
@@ -27,30 +27,30 @@ class UnknownPlatform(Platform):
 
 
 class UnknownNode(Node):
-    """A node of an unknown platform: keys that only the platform knows are let pass."""
+    """A node on an unknown platform. Platform-specific keys are ignored."""
 
     model_config = ConfigDict(extra="ignore")
 
 
-_SOME = [{"kind": "bare-metal"}]
+_PLATFORM_EXAMPLES = [{"kind": "bare-metal"}]
 
 
 @cache
 def shape_of(kind: str | None) -> type[Topology]:
-    """Return the topology's model with the settings and the node of one platform in it."""
+    """Return the topology model with the settings and node classes of one platform."""
     platform = PLATFORMS.get(kind or "")
     settings, node = (platform.settings, platform.node) if platform else (UnknownPlatform, UnknownNode)
     return create_model(
         "Topology",
         __base__=Topology,
-        platform=(settings, Field(examples=None if platform else _SOME)),
+        platform=(settings, Field(examples=None if platform else _PLATFORM_EXAMPLES)),
         nodes=(tuple[node, ...], Field(min_length=1)),  # type: ignore[valid-type]
     )
 
 
-def field_at(shape: type[BaseModel], loc: Path) -> FieldInfo | None:
-    """Return the field a place stands for; None for an entry of a list or of a mapping, and for an unknown key."""
-    annotation: Any = shape
+def field_at(root: type[BaseModel], loc: Path) -> FieldInfo | None:
+    """Return the field at a path, or None for a list entry, a mapping entry or an unknown key."""
+    annotation: Any = root
     field: FieldInfo | None = None
     for part in loc:
         model = _model(annotation)
@@ -58,65 +58,65 @@ def field_at(shape: type[BaseModel], loc: Path) -> FieldInfo | None:
             field = _fields(model).get(part) if isinstance(part, str) else None
             annotation = field.annotation if field else None
         else:
-            field, annotation = None, _entry(annotation)
+            field, annotation = None, _entry_type(annotation)
     return field
 
 
-def keys_at(shape: type[BaseModel], loc: Path, but: Collection[str] = ()) -> tuple[str, ...]:
-    """Return the keys that may be in the mapping at a place, but for some."""
-    field = field_at(shape, loc)
-    annotation = field.annotation if field else _annotation_at(shape, loc)
+def keys_at(root: type[BaseModel], loc: Path, exclude: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the valid keys of the mapping at a path, except those in ``exclude``."""
+    field = field_at(root, loc)
+    annotation = field.annotation if field else _annotation_at(root, loc)
     model = _model(annotation)
-    return tuple(key for key in _fields(model) if key not in but) if model else ()
+    return tuple(key for key in _fields(model) if key not in exclude) if model else ()
 
 
 def example_of(field: FieldInfo, *, first: bool = False) -> object:
-    """Return something a required field takes, or one made of the examples of what it holds.
+    """Return an example value for a required field. For a model, build one from the examples of its required fields.
 
-    The first of its examples is to be shown; the last one collides with no value that people use.
+    A field's first example is for messages. Its last one replaces invalid values, and is unlikely to be in real use.
     """
     if field.examples:
         return field.examples[0 if first else -1]
-    model, entry = _model(field.annotation), _model(_entry(field.annotation))
+    model, entry = _model(field.annotation), _model(_entry_type(field.annotation))
     required = {
-        key: example_of(each, first=first)
-        for key, each in _fields(model or entry or Model).items()
-        if each.is_required()
+        key: example_of(child, first=first)
+        for key, child in _fields(model or entry or Model).items()
+        if child.is_required()
     }
     return [required] if entry else required if model else None
 
 
-def _annotation_at(shape: type[BaseModel], loc: Path) -> Any:
+def _annotation_at(root: type[BaseModel], loc: Path) -> Any:
     if not loc:
-        return shape
-    field = field_at(shape, loc)
-    return field.annotation if field else _entry(_annotation_at(shape, loc[:-1]))
+        return root
+    field = field_at(root, loc)
+    return field.annotation if field else _entry_type(_annotation_at(root, loc[:-1]))
 
 
 def _fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
     return {field.alias or name: field for name, field in model.model_fields.items()}
 
 
-def _plain(annotation: Any) -> Any:
-    """Take off ``Annotated`` and ``| None``."""
+def _unwrap(annotation: Any) -> Any:
+    """Strip ``Annotated`` and ``| None``."""
     while True:
         origin = typing.get_origin(annotation)
         if origin is Annotated:
             annotation = typing.get_args(annotation)[0]
         elif origin in (Union, UnionType):
-            annotation = next(each for each in typing.get_args(annotation) if each is not type(None))
+            annotation = next(argument for argument in typing.get_args(annotation) if argument is not type(None))
         else:
             return annotation
 
 
 def _model(annotation: Any) -> type[BaseModel] | None:
-    plain = _plain(annotation)
+    plain = _unwrap(annotation)
     return plain if isinstance(plain, type) and issubclass(plain, BaseModel) else None
 
 
-def _entry(annotation: Any) -> Any:
-    """Return what a list or a mapping holds."""
-    plain = _plain(annotation)
+def _entry_type(annotation: Any) -> Any:
+    """Return the item type of a list, or the value type of a mapping."""
+    plain = _unwrap(annotation)
     match typing.get_origin(plain):
         case origin if origin is tuple:
             return typing.get_args(plain)[0]

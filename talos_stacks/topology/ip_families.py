@@ -1,4 +1,4 @@
-"""What there is one of for each family of IP. Machines are reached at the first of their addresses."""
+"""Values that exist once per IP family, such as a node's addresses. A node is reached at its first address."""
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Annotated, TypeVar
@@ -11,28 +11,28 @@ from talos_stacks.topology.types import AnyAddress, AnyNetwork, OneOrMany
 T = TypeVar("T", IPv4Address | IPv6Address, IPv4Network | IPv6Network)
 
 
-def one_of_each(values: tuple[T, ...]) -> tuple[T, ...]:
-    """Refuse an empty list, and two values of one family."""
-    cure = "give one, or one of IPv4 and one of IPv6"
+def _one_per_family(values: tuple[T, ...]) -> tuple[T, ...]:
+    """Reject an empty list, and two values of the same IP family."""
+    cure = "use one value, or one IPv4 and one IPv6 value"
     if not values:
         refuse("is an empty list", cure, hidden=True)
-    if len({each.version for each in values}) < len(values):
-        refuse(f"has {', '.join(map(str, values))}, which is more than one of a family", cure, hidden=True)
+    if len({value.version for value in values}) < len(values):
+        refuse(f"has more than one value of the same IP family: {', '.join(map(str, values))}", cure, hidden=True)
     return values
 
 
-def _others_reach(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
+def _reject_link_local(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
     if address.version == 6 and address.is_link_local:
-        refuse("is link-local, and known on its own link alone", "write one that is routed, such as fd00::121")
+        refuse("is link-local, so it is only reachable on its own link", "use a routable address, such as fd00::121")
     return address
 
 
 def is_beside(gateway: IPv4Address | IPv6Address, network: IPv4Network | IPv6Network) -> bool:
-    """Whether machines of a network reach a gateway directly; those of IPv6 often have a link-local address."""
+    """Return whether a gateway is on-link for a network. IPv6 gateways often have a link-local address."""
     return gateway in network or (gateway.version == network.version == 6 and gateway.is_link_local)
 
 
-_Own = Annotated[AnyAddress, AfterValidator(_others_reach)]
-Addresses = Annotated[tuple[_Own, ...], OneOrMany(), AfterValidator(one_of_each)]
-Gateways = Annotated[tuple[AnyAddress, ...], OneOrMany(), AfterValidator(one_of_each)]
-Subnets = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(one_of_each)]
+_RoutableAddress = Annotated[AnyAddress, AfterValidator(_reject_link_local)]
+Addresses = Annotated[tuple[_RoutableAddress, ...], OneOrMany(), AfterValidator(_one_per_family)]
+Gateways = Annotated[tuple[AnyAddress, ...], OneOrMany(), AfterValidator(_one_per_family)]
+Subnets = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(_one_per_family)]

@@ -1,4 +1,4 @@
-"""A running kubeadm cluster whose machines give way to the nodes of this stack, one after the other."""
+"""The existing kubeadm cluster in a migration, whose machines are replaced by Talos nodes one at a time."""
 
 from typing import ClassVar, Literal
 
@@ -9,52 +9,57 @@ from talos_stacks.topology.types import Address, Domain, Name, OpenStackId, Text
 
 
 class KubeadmNode(Model):
-    """A machine that kubeadm set up."""
+    """A machine of the kubeadm cluster."""
 
     has_talos: ClassVar[bool] = False
-    """For those that ask machines: this one is asked in other ways."""
+    """Tells code that queries cluster members that this one has no Talos API."""
 
     name: Domain = Field(examples=["master-1"])
-    """Its Node's name in Kubernetes."""
+    """The name of the machine's Node in Kubernetes."""
     role: Literal["controlplane", "worker"] = Field(examples=["worker"])
-    """Whether it runs etcd and the API: controlplane or worker."""
+    """Whether the machine is a control plane node, which runs etcd and the API server, or a worker."""
     address: Address = Field(examples=["192.168.1.141"])
-    """Its own address: a control plane's advertise address."""
+    """The machine's IPv4 address. For a control plane node, this is its advertise address."""
     server: OpenStackId | None = None
-    """The id of its server on OpenStack, which the run then stops; a person switches the machine off when left out."""
+    """The ID of the machine's OpenStack server, so that the update can stop it. If omitted, you are asked to power
+    the machine off."""
 
     @property
     def is_controlplane(self) -> bool:
-        """Whether it runs etcd and the Kubernetes API."""
+        """Whether the machine runs etcd and the Kubernetes API server."""
         return self.role == "controlplane"
 
 
 class PreflightWaiver(Model):
-    """One check of the preflight that may find something, of one object or of all."""
+    """Accepts the findings of one migration preflight check, for one object or for all."""
 
     check: Text = Field(examples=["clock"])
-    """The id of the check, in brackets at the end of its findings."""
+    """The check id, shown in brackets at the end of each finding."""
     object: Text | None = Field(default=None, examples=["scratch"])
-    """The object or the machine it is waived for; all of them when left out."""
+    """The object or machine that the waiver applies to. Defaults to all of them."""
     reason: Text = Field(examples=["all machines follow ntp.example.net"])
-    """Why this is right here."""
+    """Why the finding is acceptable."""
 
 
 class Kubeadm(Model):
-    """A cluster that lives, and is never bootstrapped. The section goes when the last of its machines is gone."""
+    """An existing kubeadm cluster to migrate. It is never bootstrapped. Remove this when its last machine is gone."""
 
     nodes: tuple[KubeadmNode, ...] = Field(min_length=1)
-    """The machines that are, or were, kubeadm's. Each stays until a node that `replaces` it has joined."""
+    """The current and former kubeadm machines. Each one stays until the node that `replaces` it has joined."""
     up_to: Name | None = None
-    """The last node that joins for now, in the order of the move; all of them when left out."""
+    """Pause the migration after this node has joined. By default, all nodes join."""
     configuration: Text | None = Field(default=None, examples=["kubeadm-config.yaml"])
-    """A file, relative to the checkout, with its ClusterConfiguration, for the preview. `up` asks the cluster."""
+    """A file with the cluster's ClusterConfiguration, relative to the project. Only previews use it, because an
+    update reads the configuration from the cluster."""
     evidence: Text | None = Field(default=None, examples=["evidence"])
-    """A folder, relative to the checkout, with what machines say of themselves for the preflight."""
+    """A directory with data collected from the machines for the preflight checks, relative to the project."""
     waivers: tuple[PreflightWaiver, ...] = ()
-    """Findings of the preflight that are right here, each with its reason. All others stop the first machine."""
+    """Preflight findings to accept. Any other finding stops the migration before the first node."""
 
     @property
     def waived(self) -> dict[str, str]:
-        """The reasons of the waivers, by ``check`` or ``check@object``."""
-        return {f"{each.check}@{each.object}" if each.object else each.check: each.reason for each in self.waivers}
+        """The reason for each waiver, keyed by ``check`` or ``check@object``."""
+        return {
+            f"{waiver.check}@{waiver.object}" if waiver.object else waiver.check: waiver.reason
+            for waiver in self.waivers
+        }

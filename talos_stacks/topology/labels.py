@@ -1,7 +1,7 @@
-"""Labels that a node may give itself."""
+"""The labels that Kubernetes allows a node to set on itself."""
 
-# What kubelet may set on its own Node (NodeRestriction; k8s.io/kubelet, well_known_labels.go).
-_OWN_LABELS = frozenset(
+# The labels that the kubelet may set on its own Node (NodeRestriction; k8s.io/kubelet, well_known_labels.go).
+_ALLOWED_LABELS = frozenset(
     {
         "kubernetes.io/hostname",
         "kubernetes.io/arch",
@@ -15,17 +15,17 @@ _OWN_LABELS = frozenset(
         "topology.kubernetes.io/region",
     }
 )
-_OWN_NAMESPACES = ("kubelet.kubernetes.io", "node.kubernetes.io")
-_KUBERNETES = ("kubernetes.io", "k8s.io")
+_ALLOWED_NAMESPACES = ("kubelet.kubernetes.io", "node.kubernetes.io")
+_RESTRICTED_NAMESPACES = ("kubernetes.io", "k8s.io")
 
 
 def worker_may_set(label: str) -> bool:
-    """Whether Kubernetes lets a worker set this label on itself."""
+    """Return whether Kubernetes lets a worker set this label on itself."""
     namespace = label.rpartition("/")[0]
-    if not _within(namespace, _KUBERNETES):
+    if not _is_within(namespace, _RESTRICTED_NAMESPACES):
         return True
-    return label in _OWN_LABELS or _within(namespace, _OWN_NAMESPACES)
+    return label in _ALLOWED_LABELS or _is_within(namespace, _ALLOWED_NAMESPACES)
 
 
-def _within(namespace: str, parents: tuple[str, ...]) -> bool:
+def _is_within(namespace: str, parents: tuple[str, ...]) -> bool:
     return any(namespace == parent or namespace.endswith(f".{parent}") for parent in parents)

@@ -1,4 +1,4 @@
-"""The link that holds a machine's address where that is more than one port: a bond, a VLAN, or a VLAN on a bond."""
+"""A node's primary link, when it is more than a plain port: a bond, a VLAN, or a VLAN on a bond."""
 
 import hashlib
 from typing import Annotated, Literal, Self
@@ -9,81 +9,81 @@ from talos_stacks.topology.model import Model, refuse
 from talos_stacks.topology.types import Interface, Whole, distinct, matching, typed
 
 ETHERNET = 1500
-"""Bytes: the MTU of a link that names none."""
+"""The default MTU, in bytes."""
 
 
 _PORT = matching(
     r"(?!(eth|en[opsx])\w*$)[^\s*?\[\]]+",
-    "the bus path of a port",
-    "write its bus path whole, as talosctl get links -o yaml shows it",
-    wrong="does not select one port",
+    "a port's bus path",
+    "use the full bus path, as shown by talosctl get links -o yaml",
+    wrong="does not identify a single port",
 )
 Port = Annotated[str, *typed(_PORT, "0000:18:00.0")]
 Mtu = Annotated[Whole, Field(ge=1280, le=9216)]
 
 
 LONGEST_NAME = 15
-"""Characters of a link's name: the kernel takes no more."""
+"""The kernel's limit on the length of a link name."""
 
 
 def vlan_name(link: str, number: int) -> str:
-    """Return the name of a VLAN on a link: `eth0.110`, or a short one as Talos itself makes it."""
-    whole = f"{link}.{number}"
+    """Return a VLAN's link name, such as ``eth0.110``. A name that is too long is shortened as Talos does it."""
+    name = f"{link}.{number}"
     digest = hashlib.sha256(link.encode()).hexdigest()
-    return whole if len(whole) <= LONGEST_NAME else f"{link[:4]}{digest[:6]}.{number}"
+    return name if len(name) <= LONGEST_NAME else f"{link[:4]}{digest[:6]}.{number}"
 
 
 class Bond(Model):
-    """Several ports that act as one. They are selected by where they are plugged in, never by the kernel's names."""
+    """A bond of several ports. Members are selected by bus path, never by kernel name."""
 
     mode: Literal[
         "802.3ad", "active-backup", "balance-rr", "balance-xor", "broadcast", "balance-tlb", "balance-alb"
     ] = "802.3ad"
-    """How they share the work; 802.3ad is LACP, which the switches must speak too."""
+    """The bonding mode. The default, 802.3ad (LACP), must also be enabled on the switches."""
     members: Annotated[tuple[Port, ...], AfterValidator(distinct)] = Field(
         min_length=2, examples=[["0000:18:00.0", "0000:18:00.1"]]
     )
-    """The ports by bus path."""
+    """The bus paths of at least two member ports, as shown by `talosctl get links -o yaml`."""
     xmit_hash_policy: Literal["layer2", "layer2+3", "layer3+4", "encap2+3", "encap3+4"] | None = None
-    """What chooses the port of a connection; the kernel's default is layer2."""
+    """The hash policy that assigns traffic to members. The kernel's default is layer2."""
     lacp_rate: Literal["slow", "fast"] | None = None
-    """How often LACP speaks: every 30 seconds, or every second. In mode 802.3ad only."""
+    """How often LACP packets are sent: every 30 seconds (slow) or every second (fast). Only for mode 802.3ad."""
     miimon: Annotated[Whole, Field(ge=1)] = 100
-    """Milliseconds between two looks at the ports; the kernel by itself would not look."""
+    """The link monitoring interval in milliseconds. Defaults to 100, because the kernel's own default is off."""
 
     @model_validator(mode="after")
-    def _has_lacp_with_802_3ad_only(self) -> Self:
+    def _validate_lacp_rate(self) -> Self:
         if self.lacp_rate is not None and self.mode != "802.3ad":
-            cure = "leave lacpRate out, or write mode: 802.3ad"
-            refuse(f"has lacpRate in mode {self.mode}, which does not use LACP", cure, hidden=True)
+            cure = "remove lacpRate, or set mode: 802.3ad"
+            refuse(f"sets lacpRate, but mode {self.mode} does not use LACP", cure, hidden=True)
         return self
 
 
 class Vlan(Model):
-    """The tagged network that the machine's address is in."""
+    """The tagged VLAN that holds the node's address."""
 
     id: Annotated[Whole, Field(ge=1, le=4094)] = Field(examples=[110])
-    """Its number."""
+    """The VLAN ID."""
     mtu: Mtu | None = None
-    """The largest packet in bytes, where it is smaller than the link's."""
+    """The VLAN's MTU in bytes. Defaults to the link's MTU, and cannot exceed it."""
 
 
 class Link(Model):
-    """How a machine is connected."""
+    """The primary network link of a node, which holds its address."""
 
     name: Interface = Field(examples=["bond0"])
-    """The name of the bond, or of the port where there is no bond."""
+    """The name of the bond, or of the port if there is no bond."""
     bond: Bond | None = None
-    """The ports it is made of."""
+    """Make the link a bond of several ports. If omitted, the link is a single port."""
     vlan: Vlan | None = None
-    """The VLAN that holds the machine's address; without one the link itself holds it."""
+    """The VLAN that holds the node's address. If omitted, the address is on the link itself."""
     mtu: Mtu | None = None
-    """The largest packet in bytes; 1500 when left out."""
+    """The link's MTU in bytes. Defaults to 1500."""
 
     @model_validator(mode="after")
-    def _carries_its_vlan(self) -> Self:
-        vlan, own = self.vlan, self.mtu or ETHERNET
-        if vlan is not None and vlan.mtu is not None and vlan.mtu > own:
-            cure = f"give the link an mtu of {vlan.mtu}, or the VLAN one of {own} or less"
-            refuse(f"has a VLAN with an MTU of {vlan.mtu} on a link that has {own}", cure, hidden=True)
+    def _validate_vlan_mtu(self) -> Self:
+        vlan, mtu = self.vlan, self.mtu or ETHERNET
+        if vlan is not None and vlan.mtu is not None and vlan.mtu > mtu:
+            cure = f"raise the link's mtu to {vlan.mtu}, or lower the VLAN's to {mtu} or less"
+            refuse(f"has MTU {mtu}, but its VLAN has MTU {vlan.mtu}", cure, hidden=True)
         return self

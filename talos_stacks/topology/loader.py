@@ -1,11 +1,12 @@
-"""From the stack file's raw value to a topology, or to everything that is wrong with it at once."""
+"""Validate the raw ``cluster`` value of a stack file and build a topology, reporting all errors at once."""
 
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 
-from talos_stacks.findings import NOTHING, Finding, FindingsError, Path, near
+from talos_stacks.findings import NOTHING, Finding, FindingsError, Path
 from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
+from talos_stacks.topology.error_messages import unknown_choice
 from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.introspection import shape_of
 from talos_stacks.topology.node_ranges import NodeList, in_full
@@ -16,47 +17,49 @@ from talos_stacks.topology.topology import Topology
 
 
 class TopologyError(FindingsError):
-    """The stack file is refused, with everything that is wrong with it in the order of the file."""
+    """The stack file is invalid. Holds all errors, in file order."""
 
 
 def load(raw: object) -> Topology:
-    """Check the value of the key ``cluster`` of a stack file and return it as a topology.
+    """Validate the ``cluster`` value of a stack file and return it as a topology.
 
-    Raises TopologyError with every fault of the whole file: of single values, of keys, and of what must go together.
+    Raises TopologyError with every error in the file: invalid values, unknown keys and broken rules.
     """
     raw, deprecated = rename_deprecated_keys(raw)
-    kind, written = _kind(raw), in_full(raw)
-    draft = Draft(written.cluster)
-    faults, topology = parse(draft, shape_of(kind))
+    kind, expanded = _kind(raw), in_full(raw)
+    draft = Draft(expanded.cluster)
+    errors, topology = parse(draft, shape_of(kind))
     if isinstance(raw, dict) and isinstance(raw.get("platform"), dict) and kind is None:
-        faults.append(_unknown_kind(raw["platform"]))
+        errors.append(_unknown_kind(raw["platform"]))
     warnings: list[Finding] = []
     if topology is not None:
         platform = PLATFORMS.get(kind or "")
-        broken, warnings = apply((*RULES, *(platform.rules if platform else ())), topology, draft)
-        faults += broken
-    if faults or written.faults or topology is None:
-        raise TopologyError((*written.faults, *_in_file(written, faults)))
-    topology._warnings = (*deprecated, *_in_file(written, warnings))
-    topology._places = tuple(written.in_file(("nodes", index)) for index in range(len(topology.nodes)))
+        rule_errors, warnings = apply((*RULES, *(platform.rules if platform else ())), topology, draft)
+        errors += rule_errors
+    if errors or expanded.faults or topology is None:
+        raise TopologyError((*expanded.faults, *_map_to_file(expanded, errors)))
+    topology._warnings = (*deprecated, *_map_to_file(expanded, warnings))
+    topology._places = tuple(expanded.in_file(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.of_those_that_stay()
 
 
-def _in_file(written: NodeList, found: Iterable[Finding]) -> tuple[Finding, ...]:
-    """The findings at their places in the file; what is wrong with many machines of one entry is said of the first."""
+def _map_to_file(expanded: NodeList, findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Map findings to their paths in the file. A finding that repeats across a node range is reported once."""
     first: dict[tuple[Path, str], Path] = {}
-    others = Counter[tuple[Path, str]]()
-    told: dict[Finding, tuple[Path, str]] = {}
-    for each in dict.fromkeys(found):
-        path = written.in_file(each.place.path)
-        here, key = replace(each, place=replace(each.place, path=path)), (path, each.cure)
-        if first.setdefault(key, each.place.path) == each.place.path:
-            told[here] = key
-        elif here not in told:
-            others[key] += 1
+    repeats = Counter[tuple[Path, str]]()
+    reported: dict[Finding, tuple[Path, str]] = {}
+    for finding in dict.fromkeys(findings):
+        path = expanded.in_file(finding.place.path)
+        mapped, key = replace(finding, place=replace(finding.place, path=path)), (path, finding.cure)
+        if first.setdefault(key, finding.place.path) == finding.place.path:
+            reported[mapped] = key
+        elif mapped not in reported:
+            repeats[key] += 1
     return tuple(
-        replace(each, message=f"{each.message}, and so on for {others[key]} more") if others[key] else each
-        for each, key in told.items()
+        replace(finding, message=f"{finding.message} (likewise for {repeats[key]} more in this range)")
+        if repeats[key]
+        else finding
+        for finding, key in reported.items()
     )
 
 
@@ -67,9 +70,7 @@ def _kind(raw: object) -> str | None:
 
 
 def _unknown_kind(platform: dict[object, object]) -> Finding:
-    cure = f"write one of {', '.join(PLATFORMS)}"
+    path = ("platform", "kind")
     if "kind" not in platform:
-        return Finding.at(("platform", "kind"), NOTHING, "is missing", cure)
-    kind = platform["kind"]
-    guess = near(kind, PLATFORMS) if isinstance(kind, str) else ""
-    return Finding.at(("platform", "kind"), kind, "is not a platform", cure + guess)
+        return Finding.at(path, NOTHING, "is missing", f"use one of {', '.join(PLATFORMS)}")
+    return unknown_choice(path, platform["kind"], "platform", list(PLATFORMS))

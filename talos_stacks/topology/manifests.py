@@ -1,4 +1,4 @@
-"""What control planes make in Kubernetes beside Talos's own objects: rendered charts, folders of YAML, a hand-off."""
+"""Kubernetes manifests that control plane nodes apply: Helm charts, directories of YAML, and the GitOps bootstrap."""
 
 import re
 from collections.abc import Iterator
@@ -13,115 +13,120 @@ from talos_stacks.topology.types import Flag, Name, Text, distinct, matching, te
 _VERSION = r"v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?"
 _DIGEST = r"sha256:[0-9a-f]{64}"
 _CHART = r"[A-Za-z0-9][A-Za-z0-9._-]*"
-_CHARTS = r"(https?|oci)://[^\s/@?#]+(/[^\s@?#]*)?"
+_CHART_REPOSITORY = r"(https?|oci)://[^\s/@?#]+(/[^\s@?#]*)?"
 _GIT = r"ssh://([^\s/@:]+@)?[^\s/@]+/\S+|https://[^\s/@]+/\S+"
 ASKED = re.compile(r"""(?:\{\{\s*)?\bsecret\(\s*["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)(?:\s*\}\})?""")
-"""A secret in a chart's values, with or without the braces of a template."""
+"""A secret reference in a chart's values, with or without template braces."""
 
 KUBERNETES = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
-"""Namespaces that every cluster has."""
+"""The namespaces that exist in every cluster."""
 INSTALLERS = {"argocd": ("argo-cd", "argocd"), "flux": ("flux2", "flux-system")}
-"""The chart that installs each tool, and the namespace that it has otherwise."""
+"""The chart that installs each GitOps tool, and the tool's default namespace."""
 
 
 def _parse_repository(raw: object) -> str:
-    what, form = "the address of charts", "write it as https://host/path or oci://host/path"
-    given = text(raw, what)
-    if not re.fullmatch(_CHARTS, given):
-        refuse(f"is not {what}", f"{form}, without a user", hidden="@" in given)
-    return given.rstrip("/")
+    what, form = "a chart repository URL", "use https://host/path or oci://host/path"
+    url = text(raw, what)
+    if not re.fullmatch(_CHART_REPOSITORY, url):
+        refuse(f"is not {what}", f"{form}, without credentials", hidden="@" in url)
+    return url.rstrip("/")
 
 
 def _parse_git(raw: object) -> str:
-    what = "the address of a Git repository"
-    given = text(raw, what)
-    if not re.fullmatch(_GIT, given):
-        refuse(f"is not {what}", "write it as ssh://git@host/path or https://host/path", hidden="@" in given)
-    return given
+    what = "a Git repository URL"
+    url = text(raw, what)
+    if not re.fullmatch(_GIT, url):
+        refuse(f"is not {what}", "use ssh://git@host/path or https://host/path", hidden="@" in url)
+    return url
 
 
-_WHOLE = matching(_VERSION, "the version of a chart", "write it whole, such as 1.19.6: a range is another chart later")
-_TITLE = matching(_CHART, "the name of a chart", "write it as the repository has it, without a path")
-_SUM = matching(_DIGEST, "a digest", "write sha256: and 64 digits, which `talos-stacks manifests update` prints")
+_parse_version = matching(
+    _VERSION, "a chart version", "use an exact version such as 1.19.6, since a range is not reproducible"
+)
+_parse_chart = matching(_CHART, "a chart name", "use the name in the repository, without a path")
+_parse_digest = matching(
+    _DIGEST, "a digest", "use sha256: and 64 hex digits, as `talos-stacks manifests update` prints it"
+)
 
 
 class Chart(Model):
-    """A Helm chart. talos-stacks manifests update renders it into a file that is kept with the patches."""
+    """A Helm chart. `talos-stacks manifests update` renders it into a file that is stored with the patches."""
 
-    repository: Annotated[str, *typed(_parse_repository, "https://helm.cilium.io", _CHARTS)]
-    """Where the chart comes from; of an OCI registry everything but the chart's own name."""
-    chart: Annotated[str, *typed(_TITLE, "csi", _CHART)] | None = None
-    """Its name there; the name of this entry when left out."""
-    version: Annotated[str, *typed(_WHOLE, "1.19.6", _VERSION)]
-    """Its version."""
-    digest: Annotated[str, *typed(_SUM, "", _DIGEST)] | None = None
-    """The SHA-256 of its archive; talos-stacks manifests update prints it, and renders nothing without it."""
+    repository: Annotated[str, *typed(_parse_repository, "https://helm.cilium.io", _CHART_REPOSITORY)]
+    """The chart repository URL. For an OCI registry, this is the reference without the chart name."""
+    chart: Annotated[str, *typed(_parse_chart, "csi", _CHART)] | None = None
+    """The chart's name in the repository. Defaults to the release name, which is this entry's key."""
+    version: Annotated[str, *typed(_parse_version, "1.19.6", _VERSION)]
+    """The exact chart version. Ranges are not allowed."""
+    digest: Annotated[str, *typed(_parse_digest, "", _DIGEST)] | None = None
+    """The SHA-256 digest of the chart archive. `talos-stacks manifests update` prints it, and renders the chart only
+    once it is set."""
     namespace: Name = "kube-system"
-    """The namespace of its objects. One that is not Kubernetes's own is made with them."""
+    """The release namespace. It is created with the chart, unless it is a built-in Kubernetes namespace."""
     pod_security: Literal["privileged", "baseline", "restricted"] | None = None
-    """The level that such a namespace enforces; Talos's default is baseline."""
+    """The Pod Security level to enforce in the namespace created for the chart. Talos's default is baseline."""
     api_versions: Annotated[tuple[Text, ...], AfterValidator(distinct)] = ()
-    """What else the cluster knows, for charts that ask, such as monitoring.coreos.com/v1."""
+    """Extra API versions for charts that check cluster capabilities, such as monitoring.coreos.com/v1."""
     values: Data = Field(default_factory=dict)
-    """The chart's values. secret("name") in a text stands for a secret of the stack."""
+    """The chart's values. Inside a string, `secret("name")` refers to a stack secret."""
 
     @property
     def secrets(self) -> frozenset[str]:
-        """The secrets of the stack that its values ask for."""
-        return frozenset(name for _, each in texts(self.values) for name in ASKED.findall(each))
+        """The names of the stack secrets that the values refer to."""
+        return frozenset(name for _, string in texts(self.values) for name in ASKED.findall(string))
 
 
 class Gitops(Model):
-    """Who takes over what comes after the cluster: the objects with which it starts."""
+    """The initial objects that hand the cluster over to Argo CD or Flux."""
 
     tool: Literal["argocd", "flux"]
-    """Argo CD or Flux; a chart or a folder installs it."""
+    """The GitOps tool. It must be installed by one of the charts or folders."""
     repository: Annotated[str, *typed(_parse_git, "ssh://git@git.example.net/platform/clusters", _GIT)]
-    """The Git repository. Over ssh it is read with the stack's secret gitopsKey, a private key."""
+    """The Git repository URL. An ssh:// URL is read with the private key in the stack secret `gitopsKey`."""
     path: Text = Field(examples=["clusters/staging"])
-    """The folder in it."""
+    """The directory in the repository to sync."""
     revision: Text = Field(examples=["main"])
-    """A branch, the whole hash of a commit, or a whole reference such as refs/tags/v1.2.0."""
+    """A branch name, a full commit hash, or a full reference such as refs/tags/v1.2.0."""
     known_hosts: Annotated[tuple[Text, ...], AfterValidator(distinct)] = ()
-    """The repository's host keys for Flux, as ssh-keyscan prints them."""
+    """The repository's SSH host keys, as printed by `ssh-keyscan`. Only for Flux over SSH, which needs them."""
     prune: Flag = False
-    """Whether what leaves the repository is deleted from the cluster."""
+    """Delete objects from the cluster when they are removed from the repository."""
 
     @property
     def is_over_ssh(self) -> bool:
-        """Whether a key is needed."""
+        """Whether the repository needs an SSH key."""
         return self.repository.startswith("ssh:")
 
     @property
     def reference(self) -> dict[str, str]:
-        """The revision as Flux wants it: with what it is."""
+        """The revision as a Flux reference, keyed by its kind."""
         is_commit = re.fullmatch(r"[0-9a-f]{40}", self.revision)
         kind = "commit" if is_commit else "name" if self.revision.startswith("refs/") else "branch"
         return {kind: self.revision}
 
 
 class Manifests(Model):
-    """Objects that a new cluster has at once, and that each up keeps as they are here."""
+    """Kubernetes objects that are applied when the cluster is created, and reconciled on every update."""
 
     charts: dict[Name, Chart] = Field(default_factory=dict)
-    """Charts by the names of their releases."""
+    """Helm charts, keyed by release name."""
     folders: Annotated[tuple[Name, ...], AfterValidator(distinct)] = ()
-    """Folders below patches/manifests/ whose YAML is used as it is, or as a template."""
+    """Directories under patches/manifests/ whose YAML files and templates are applied."""
     gitops: Gitops | None = None
-    """The hand-off to Argo CD or Flux."""
+    """Bootstrap Argo CD or Flux from a Git repository."""
 
     @property
     def gitops_namespace(self) -> str:
-        """Where the tool of the hand-off is: in its chart's namespace, or where its own manifests put it."""
-        chart, usual = INSTALLERS[self.gitops.tool] if self.gitops else ("", "")
-        found = (each.namespace for name, each in self.charts.items() if chart == (each.chart or name))
-        return next(found, usual)
+        """The GitOps tool's namespace: that of its chart, or else the tool's default."""
+        installer, default = INSTALLERS[self.gitops.tool] if self.gitops else ("", "")
+        namespaces = (chart.namespace for name, chart in self.charts.items() if installer == (chart.chart or name))
+        return next(namespaces, default)
 
 
 def texts(value: Any, path: Path = ()) -> Iterator[tuple[Path, str]]:
-    """Yield every text in a chart's values, with its place."""
+    """Yield every string in a chart's values, with its path."""
     if isinstance(value, str):
         yield path, value
     elif isinstance(value, dict | list):
-        for key, each in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from texts(each, (*path, key))
+        for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from texts(child, (*path, key))

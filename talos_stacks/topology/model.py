@@ -1,5 +1,6 @@
-"""What every model of the topology shares: it is frozen, its keys are camelCase, an unknown key is refused."""
+"""The base class of the topology models: frozen, with camelCase keys, and rejecting unknown keys."""
 
+from collections.abc import Sequence
 from typing import Any, NoReturn
 
 from pydantic import BaseModel, ConfigDict
@@ -8,11 +9,11 @@ from pydantic_core import PydanticCustomError
 
 
 class Model(BaseModel):
-    """A part of the stack file. Derived facts are properties and cannot be set."""
+    """A section of the stack file. Derived values are read-only properties."""
 
     model_config = ConfigDict(
         frozen=True,
-        defer_build=True,  # of the sixty models a stack needs one, with those in it: half of the import
+        defer_build=True,  # a stack needs only some of the sixty models; this halves the import time
         extra="forbid",
         alias_generator=to_camel,
         hide_input_in_errors=True,
@@ -21,19 +22,24 @@ class Model(BaseModel):
 
 
 def refuse(message: str, cure: str, *, hidden: bool = False, also: tuple[str, ...] = ()) -> NoReturn:
-    """Refuse the value that is being validated: ``message`` follows the value in the fault, ``cure`` ends it.
+    """Reject the value being validated. The finding shows the value, then ``message``, then ``cure``.
 
-    ``hidden`` keeps the value out of the fault. ``also`` is a place beside the value: the fault is not told where that
-    is faulty by itself.
+    ``hidden`` leaves the value out. ``also`` is a path relative to the value's parent: if the value there is invalid
+    too, this finding is suppressed.
     """
     context = {"message": message, "cure": cure, "hidden": hidden, "also": also}
     raise PydanticCustomError("refused", "{message}", context)
 
 
+def refuse_unknown(noun: str, choices: Sequence[str]) -> NoReturn:
+    """Reject the value being validated because it is not one of ``choices``, such as an unknown role."""
+    raise PydanticCustomError("unknown_choice", "unknown {noun}", {"noun": noun, "choices": choices})
+
+
 def skip() -> NoReturn:
-    """Refuse the value without a fault of its own: what makes it wrong is already reported at another place."""
+    """Reject the value without a finding, because the cause is already reported elsewhere."""
     raise PydanticCustomError("consequence", "consequence", {"none": None})
 
 
 Data = dict[str, Any]
-"""Values of your own for the templates."""
+"""Free-form values for templates."""

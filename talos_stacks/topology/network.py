@@ -1,4 +1,4 @@
-"""The networks of a cluster: where nodes, pods and services live, and who carries the API's address."""
+"""The cluster's networks: node, pod and service subnets, the VIP and the CNI."""
 
 from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
@@ -15,11 +15,11 @@ DEFAULT_SUBNETS = {
     "podSubnets": {4: "10.244.0.0/16", 6: "fc00:db8:10::/56"},
     "serviceSubnets": {4: "10.96.0.0/12", 6: "fc00:db8:20::/112"},
 }
-"""Talos's own, by family of IP."""
+"""Talos's defaults, by IP version."""
 
 
 def _default(key: str) -> Callable[[dict[str, Any]], tuple[IPv4Network | IPv6Network]]:
-    """Where all nodes have IPv6 addresses alone, so have pods and services."""
+    """Return a factory for a default subnet, which is IPv6 if all node networks are IPv6."""
     return lambda data: (ip_network(DEFAULT_SUBNETS[key][min(network.version for network in data["nodes"])]),)
 
 
@@ -31,55 +31,57 @@ Ports = Annotated[tuple[Annotated[Whole, Field(ge=1, le=65535)], ...], AfterVali
 
 
 class CniPorts(Model):
-    """What a CNI sends from node to node."""
+    """The traffic that the CNI sends between nodes."""
 
     tcp: Ports = Field(default=(), examples=[[179, 5473]])
-    """TCP ports."""
+    """The TCP ports to allow between nodes."""
     udp: Ports = Field(default=(), examples=[[4789]])
-    """UDP ports."""
+    """The UDP ports to allow between nodes."""
     ipip: Flag = False
-    """Whether pods talk in IPIP packets, as Calico's do where it is not told otherwise."""
+    """Allow IP-in-IP traffic, which Calico uses by default. This cannot be combined with `firewall`."""
 
 
 class ClusterNetwork(Site):
-    """What the nodes share of the network. Rules check that the networks are disjoint and hold what they should.
-
-    A zone may have its own gateway, DNS, NTP, proxy and registry mirrors.
-    """
+    """Cluster-wide network settings. A zone can override the gateway, DNS, NTP, proxy and registry mirrors."""
 
     nodes: Annotated[tuple[AnyNetwork, ...], OneOrMany()] = Field(min_length=1, examples=["192.168.1.0/24"])
-    """The network of the nodes' addresses, one or a list of them. kubelet and etcd use addresses from here only."""
+    """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses from
+    these networks."""
     vip_given: Addresses | None = Field(default=None, alias="vip")
-    """A layer-2 address that the control planes hold in turn, for the Kubernetes API only; or a list of one of IPv4 and
-    one of IPv6, in the order of the nodes' own, each of which moves by itself. Never for the Talos API."""
+    """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
+    dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over separately.
+    """
     interface: Interface | None = None
-    """The nodes' network interface, where it is the same on all and the platform does not decide its name."""
+    """The name of the primary network interface, if it is the same on all nodes. Needed only on platforms that do not
+    determine the name."""
     cni: Literal["flannel", "none"] = "flannel"
-    """Who connects pods: Talos's flannel, or none where Cilium or another one is installed afterwards."""
+    """The CNI that Talos installs. Use none to install Cilium or another CNI yourself."""
     cni_ports: CniPorts | None = None
-    """What nodes let in from each other for the CNI; when left out what flannel needs, or with cni: none Cilium."""
+    """The CNI traffic that the firewall and security groups allow between nodes. Defaults to Flannel's ports, or to
+    Cilium's with `cni: none`."""
     kube_proxy: Flag = Field(default_factory=_kube_proxy_follows_cni)
-    """Whether kube-proxy runs; by default only with a CNI of Talos's own."""
+    """Run kube-proxy. Defaults to true with Flannel, and to false with `cni: none`."""
     pod_subnets: tuple[AnyNetwork, ...] = Field(default_factory=_default("podSubnets"), min_length=1)
-    """Networks of the pods: one, or one of IPv4 and one of IPv6, in the order of the nodes' own addresses. Talos's
-    default when left out: that of IPv6 where network.nodes has no other."""
+    """One pod subnet, or one per IP family in the order of the node addresses; fixed once the cluster exists. Defaults
+    to 10.244.0.0/16, or to fc00:db8:10::/56 if the node networks are IPv6 only."""
     service_subnets: tuple[AnyNetwork, ...] = Field(default_factory=_default("serviceSubnets"), min_length=1)
-    """Networks of the services, in the same families and order as the pods'."""
+    """The service subnets, with the same families and order as `podSubnets`; fixed once the cluster exists. Defaults
+    to 10.96.0.0/12, or to fc00:db8:20::/112 if the node networks are IPv6 only."""
     dns_domain: Domain = "cluster.local"
-    """The cluster's DNS domain."""
+    """The cluster's DNS domain, which is the suffix of Service names."""
     discovery: Flag = True
-    """Whether nodes find each other through the hosted discovery service."""
+    """Let nodes find each other through the hosted Talos discovery service."""
 
     @property
     def vips(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The shared addresses, one for each family at most."""
+        """The VIPs, at most one per IP family."""
         return self.vip_given or ()
 
     @property
     def vip(self) -> IPv4Address | IPv6Address | None:
-        """The first of them."""
+        """The first VIP."""
         return self.vips[0] if self.vips else None
 
     def network_of(self, address: IPv4Address | IPv6Address) -> IPv4Network | IPv6Network | None:
-        """The node network that holds ``address``; None outside of all."""
+        """Return the node network that contains ``address``, or None."""
         return next((network for network in self.nodes if address in network), None)

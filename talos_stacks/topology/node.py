@@ -1,4 +1,4 @@
-"""What every node has, and every platform: each platform adds its own in talos_stacks/topology/platforms/."""
+"""The base classes for nodes and platforms. Each platform extends them in ``talos_stacks.topology.platforms``."""
 
 import re
 from collections.abc import Mapping
@@ -19,151 +19,152 @@ from talos_stacks.topology.volume import LocalVolume, SizedDisk
 
 
 class Node(Model):
-    """One machine of the cluster."""
+    """A cluster node."""
 
     name: Name = Field(examples=["talos-worker-01", "unnamed"])
-    """Its host name, and its identity: another name is another machine."""
+    """The node's hostname, which is also its identity: a different name is a different node."""
     role: RoleName = Field(examples=["worker"])
-    """What it is for: controlplane, worker, system for a worker with what the cluster itself needs, or one of roles."""
+    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     addresses: Addresses = Field(alias="address", examples=["192.168.1.121", "192.0.2.1"])
-    """Its own address, the only source for machine and machine configuration: one, or a list of one of IPv4 and one of
-    IPv6. At the first it is reached."""
+    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config. The
+    node is reached at the first one."""
     zone: Name | None = None
-    """The zone it is in, one of `zones`."""
+    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: Name = "default"
-    """The image it boots and installs, one of `images`."""
+    """The image that the node boots and installs, which must be a key of `images`."""
     interface: Interface | None = None
-    """Its network interface, where network.interface does not name it."""
+    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
     other_links: dict[LinkName, OtherLink] = Field(default_factory=dict)
-    """More links by name, such as for storage, and VLANs on the link of its address."""
+    """Additional links by name, such as a storage network or more VLANs on the primary link."""
     retire: Flag = False
-    """Whether it leaves the cluster: pods move away, it leaves etcd and is reset. After that run its entry can go."""
+    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that update."""
     replaces: Domain | None = None
-    """The machine of `kubeadm.nodes` whose place it takes: that one leaves when this one has joined."""
+    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
+    joined."""
     disk_encryption: DiskEncryption | None = None
-    """What opens its disks, which are encrypted then. Decide it before the machine is installed."""
+    """Encrypt the node's disks with these keys. Set this before the node is installed."""
     data: Data = Field(default_factory=dict)
-    """Values of your own for its templates."""
+    """Free-form values for this node's patch templates."""
 
     _own_role: Role | None = PrivateAttr(default=None)
 
     @property
     def address(self) -> IPv4Address | IPv6Address:
-        """The address by which this program and other machines reach it."""
+        """The primary address, at which talos-stacks and other nodes reach the node."""
         return self.addresses[0]
 
     @property
     def every_address(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """Its address, and those of its other links; not those of dummy links, which many machines may have."""
+        """The node's addresses on all links, except dummy links, where many nodes may share an address."""
         others = (link for link in self.other_links.values() if not link.dummy)
         parts = (part for link in others for part in (link, *link.vlans))
-        return (*self.addresses, *(each.ip for part in parts for each in part.addresses))
+        return (*self.addresses, *(address.ip for part in parts for address in part.addresses))
 
     @property
     def known_role(self) -> Role:
-        """Its role with what all its machines have in common."""
-        # Asked for every node by each of a thousand: pydantic is slow to find a private attribute.
+        """The node's role, with its labels and taints."""
+        # Private attributes are slow in pydantic, and this runs a million times for 1,000 nodes. Try ROLES first.
         return ROLES.get(self.role) or cast(Role, self._own_role)
 
     @property
     def machine_type(self) -> MachineType:
-        """What Talos calls a machine of its role."""
+        """The Talos machine type for the node's role."""
         return self.known_role.machine_type
 
     @property
     def is_controlplane(self) -> bool:
-        """Whether it runs etcd and the Kubernetes API."""
+        """Whether the node runs etcd and the Kubernetes API server."""
         return self.machine_type == "controlplane"
 
-    # What only some platforms know of a machine; each says it in its own node.
+    # Properties that only some platforms know. Their node classes override these defaults.
 
     @property
     def interfaces(self) -> tuple[str, ...]:
-        """The names of all its interfaces, where the program makes the machine; nothing where it is there already."""
+        """The names of all interfaces of a machine that the stack creates. Empty for existing hardware."""
         return ()
 
     @property
     def has_tpm(self) -> bool:
-        """Whether it may have a TPM, with which disk encryption can seal a key."""
+        """Whether the node may have a TPM, which can seal a disk encryption key."""
         return False
 
     @property
     def tpm_setting(self) -> str:
-        """What to write at the node so that it has one; nothing where no setting does that."""
+        """The node setting that adds a TPM, for hints. Empty if the platform has none."""
         return ""
 
     @property
     def selected_disk(self) -> Disk | None:
-        """The disk that Talos is installed on, where the stack file selects it and not the platform's patch."""
+        """The install disk, if the stack file selects it rather than the platform's patch."""
         return None
 
     @property
     def other_disks(self) -> tuple[Disk, ...]:
-        """More disks that the stack file declares."""
+        """The other disks that the stack file declares."""
         return ()
 
     @property
     def system_disk_size(self) -> int | None:
-        """The size in GiB of the disk that Talos is installed on."""
+        """The size of the system disk in GiB, if known."""
         return None
 
 
 Door = Literal[False, True, "during-up"]
-"""Never, always, or for as long as the engine works."""
+"""When the gateway port forwards are open: never, always, or only during an update."""
 
 
 class Platform(Model):
-    """What a cluster's machines run on. ``kind`` chooses the class."""
+    """The infrastructure that the nodes run on. ``kind`` selects the subclass."""
 
     image_platform: ClassVar[str] = "metal"
-    """Talos's own name of the platform: it chooses boot image and installer."""
+    """Talos's name for the platform, which selects the boot image and installer."""
     default_interface: ClassVar[str | None] = None
-    """The name of the first network interface, where the platform decides it."""
+    """The name of the first network interface, if the platform determines it."""
     system_disk: ClassVar[str] = "/dev/sda"
-    """The disk that Talos is on, where no node names one."""
+    """The system disk, unless a node selects one."""
     has_security_groups: ClassVar[bool] = False
-    """Whether a machine gets from others only what this program has the platform let in."""
+    """Whether the platform blocks all inbound traffic that the stack's security groups do not allow."""
 
     kind: str
 
     @classmethod
     def has_interfaces_like(cls, name: str) -> bool:
-        """Whether an interface can have a name: with images for clouds the kernel counts them and never says ens18."""
+        """Return whether an interface name is possible here. Cloud images use eth0, eth1 and so on, never ens18."""
         return cls.default_interface is None or not re.match(r"en[opsx][0-9a-f]", name)
 
     @property
     def leases(self) -> bool:
-        """Whether its machines keep asking a DHCP server for their address, which is reserved for them there."""
+        """Whether nodes get their addresses from DHCP reservations."""
         return False
 
     @property
     def gives_ipv6(self) -> bool:
-        """Whether its machines can have IPv6 addresses; a lease is one of IPv4."""
+        """Whether nodes can have IPv6 addresses. DHCP reservations are IPv4 only."""
         return not self.leases
 
     @property
     def entrances(self) -> tuple[IPv4Address, ...]:
-        """Addresses that are no machine's, and lead to the APIs of the machines."""
+        """The gateway addresses that forward to the nodes' APIs."""
         return ()
 
     @property
     def stands_on(self) -> str | None:
-        """The stack whose foundation the machines stand on; None where they need none."""
+        """The name of the foundation stack that the cluster depends on, or None."""
         return None
 
     @property
     def door(self) -> Door:
-        """When ports of the first entrance lead to the machines, which are reached by them then."""
+        """When the gateway's port forwards are open. While they are, nodes are reached through them."""
         return False
 
     def link_of(self, node: Node) -> Link | None:
-        """How a node is connected, where more is known of it than the name of one port."""
+        """Return a node's primary link, if the stack file describes more than an interface name."""
         return None
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
-        """The local volumes of a node by name."""
+        """Return a node's local volumes by name."""
         return {}
 
     def ephemeral_of(self, node: Node) -> SizedDisk | None:
-        """The disk that is made for /var; None where that is on the disk that Talos is installed on."""
+        """Return the separate disk for /var, or None if /var is on the system disk."""
         return None

@@ -1,8 +1,8 @@
-"""The overlays that Sidero Labs publishes for single-board computers, and the Talos minor version 1.x of each board.
+"""The official overlays for single-board computers, with the Talos 1.x minor version that introduced each board.
 
-As with extensions, the Image Factory names an unknown one only when the image is fetched: docs/adr/0011. It was read
-from the build lists of the release branches 1.10 to 1.13 of siderolabs/overlays, and of 1.14 before its release. When a
-new board is out, it is one word here.
+The Image Factory reports an unknown overlay only when the image is downloaded (docs/adr/0011). This list comes from the
+build lists of siderolabs/overlays, release branches 1.10 to 1.13 and the 1.14 pre-release. Add new boards here as they
+are published.
 """
 
 _SINCE = {
@@ -24,4 +24,4 @@ OVERLAYS: dict[str, dict[str, int]] = {
     f"siderolabs/{image}": {name: minor for minor, names in boards.items() for name in names.split()}
     for image, boards in _SINCE.items()
 }
-"""By image its boards."""
+"""The boards of each overlay image."""

@@ -1,4 +1,4 @@
-"""From a raw part of a stack file to its model, or to everything that is wrong with it at once."""
+"""Parse a raw section of a stack file into its model and run rules on it, collecting all errors."""
 
 from __future__ import annotations
 
@@ -10,77 +10,83 @@ from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
 from talos_stacks.findings import Finding, Path, Place, nearest
-from talos_stacks.topology.error_messages import follows, translate
+from talos_stacks.topology.error_messages import is_consequence, to_finding
 from talos_stacks.topology.error_recovery import DROP, Draft
-from talos_stacks.topology.hints import renamed
+from talos_stacks.topology.hints import current_name
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 from talos_stacks.topology.rules.rule import Rule
 
 M = TypeVar("M", bound=BaseModel)
-# Each round takes out what the one before has shown to be faulty; two or three are the rule.
-_ROUNDS = 20
+# Each round removes the values that the previous round found invalid. Two or three rounds are typical.
+_MAX_ROUNDS = 20
 
 
-def parse(draft: Draft, shape: type[M]) -> tuple[list[Finding], M | None]:
-    """Return the faults of single values, and the model of what is left without them where that is possible."""
-    faults: list[Finding] = []
+def parse(draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
+    """Return the errors in single values and, if possible, the model of the file without those values."""
+    errors: list[Finding] = []
     context = {"roles": sorted(draft.keys(("roles",)))}
-    for _ in range(_ROUNDS):
+    for _ in range(_MAX_ROUNDS):
         try:
-            return faults, shape.model_validate(draft.value(), context=context)
+            return errors, model_class.model_validate(draft.value(), context=context)
         except ValidationError as error:
-            before = dict(draft.damaged)
-            faults.extend(_take_out(error, draft, shape))
-            if len(draft.damaged) == len(before):
+            before = dict(draft.replacements)
+            errors.extend(_report_and_remove(error, draft, model_class))
+            if len(draft.replacements) == len(before):
                 break
-    return faults, None
+    return errors, None
 
 
 def apply(rules: Iterable[Rule[M]], model: M, draft: Draft) -> tuple[list[Finding], list[Finding]]:
-    """Return the faults and the warnings that rules find, except where they look at what was faulty by itself."""
-    faults: list[Finding] = []
+    """Run rules and return their errors and warnings, skipping those that depend on an already invalid value."""
+    errors: list[Finding] = []
     warnings: list[Finding] = []
     for rule in rules:
-        (warnings if rule.warning else faults).extend(_found(rule, model, draft))
-    return faults, warnings
+        (warnings if rule.warning else errors).extend(_run_rule(rule, model, draft))
+    return errors, warnings
 
 
-def _take_out(error: ValidationError, draft: Draft, shape: type[BaseModel]) -> Iterator[Finding]:
-    """Yield the faults of one round and change the draft so that the next one is without them."""
-    found = [(draft.place(_loc(each)), each) for each in error.errors(include_url=False) if not follows(each)]
-    # A key that was misspelt is there, only not under its name.
-    unknown = [place for place, each in found if each["type"] == "extra_forbidden"]
-    meant = {name for place in unknown if (name := _meant(place, draft, shape))[-1]}
-    for place, each in found:
-        also = (*place[:-1], *each.get("ctx", {}).get("also", ()))
-        known = place in meant or any(draft.is_damaged(on) for on in (place, also)) or draft.holds_damage(place)
-        if not known:
-            yield translate(each, place, shape, draft.keys(place[:-1]))
-    for place, _ in found:
-        field = field_at(shape, place)
-        draft.change(place, example_of(field) if field is not None and field.is_required() else DROP)
-    for place in meant:
-        if not draft.holds_damage(place):
-            draft.change(place, DROP)
+def _report_and_remove(error: ValidationError, draft: Draft, model_class: type[BaseModel]) -> Iterator[Finding]:
+    """Yield the errors of one round, and patch the draft so that the next round does not hit them."""
+    errors = [
+        (draft.place(_loc(detail)), detail) for detail in error.errors(include_url=False) if not is_consequence(detail)
+    ]
+    # Do not also report a misspelled key as missing.
+    unknown = [place for place, detail in errors if detail["type"] == "extra_forbidden"]
+    intended = {name for place in unknown if (name := _intended_path(place, draft, model_class))[-1]}
+    for place, detail in errors:
+        also = (*place[:-1], *detail.get("ctx", {}).get("also", ()))
+        is_reported = (
+            place in intended
+            or any(draft.is_replaced(related) for related in (place, also))
+            or draft.contains_replaced(place)
+        )
+        if not is_reported:
+            yield to_finding(detail, place, model_class, draft.keys(place[:-1]))
+    for place, _ in errors:
+        field = field_at(model_class, place)
+        draft.substitute(place, example_of(field) if field is not None and field.is_required() else DROP)
+    for place in intended:
+        if not draft.contains_replaced(place):
+            draft.substitute(place, DROP)
 
 
-def _meant(place: Path, draft: Draft, shape: type[BaseModel]) -> Path:
-    """Return the place whose key an unknown one may have been meant to be; it ends with nothing where there is none."""
-    above, key = place[:-1], str(place[-1])
-    keys = keys_at(shape, above, draft.keys(above))
-    return (*above, renamed(key, keys) or nearest(key, keys))
+def _intended_path(place: Path, draft: Draft, model_class: type[BaseModel]) -> Path:
+    """Return the path that an unknown key was probably meant to be. Its last part is "" if there is no match."""
+    parent, key = place[:-1], str(place[-1])
+    keys = keys_at(model_class, parent, draft.keys(parent))
+    return (*parent, current_name(key, keys) or nearest(key, keys))
 
 
 def _loc(error: ErrorDetails) -> Path:
-    """Where an error is; what is wrong with a key itself has ``[key]`` behind it, which is no key of the file."""
+    """Return an error's path, without the ``[key]`` suffix that pydantic adds when the key itself is invalid."""
     loc = error["loc"]
     return loc[:-1] if loc[-1:] == ("[key]",) and error["type"] != "extra_forbidden" else loc
 
 
-def _found(rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
-    if any(draft.spoils(pattern) for pattern in rule.reads):
+def _run_rule(rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
+    if any(draft.invalidates(pattern) for pattern in rule.reads):
         return
-    for found in rule.check(model):
-        path = draft.place(found.place.path)
-        if not any(draft.is_damaged(each) for each in (path, *map(draft.place, found.also))):
-            yield replace(found, place=Place(path=path), also=())
+    for finding in rule.check(model):
+        path = draft.place(finding.place.path)
+        if not any(draft.is_replaced(related) for related in (path, *map(draft.place, finding.also))):
+            yield replace(finding, place=Place(path=path), also=())

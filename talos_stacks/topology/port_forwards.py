@@ -1,4 +1,4 @@
-"""The way to machines from outside of their network: ports of its gateway, each by the address that it leads to."""
+"""The gateway port forwards that reach nodes from outside their network. Each port is derived from an address."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -8,17 +8,17 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.topology.topology import API_PORT, Topology
 
 KEPT = "TALOS_STACKS_DOOR"
-"""The variable by which the program knows that the ports are opened for it, and shut afterwards."""
+"""The environment variable that tells the program that the CLI opens the port forwards and closes them afterward."""
 TALOS_PORT = 50000
-_TALOS, _KUBERNETES = 50000, 40000
-"""The port of the gateway that stands for the first address of the network, for each of the two APIs."""
+_TALOS_BASE, _KUBERNETES_BASE = 50000, 40000
+"""The gateway port for the network's first address, for the Talos API and the Kubernetes API."""
 _SPAN = 10_000
-"""How many addresses have ports."""
+"""The number of addresses that get a port."""
 
 
 @dataclass(frozen=True)
 class Opening:
-    """A port of the gateway that leads to a port of a machine, or of the load balancer."""
+    """A gateway port that forwards to a port on a node or on the load balancer."""
 
     public_port: int
     address: IPv4Address | IPv6Address
@@ -26,58 +26,60 @@ class Opening:
 
 
 def openings(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> tuple[Opening, ...]:
-    """Return the way to the Talos API of each machine, and to the Kubernetes API of load balancer and control planes.
+    """Return the port forwards to each node's Talos API, and to the Kubernetes API on each of its addresses.
 
-    No other entry of the stack file changes a port. ``left`` are machines that are not in it any more, and have to
-    leave the cluster.
+    A port depends only on its target address, not on other entries. ``left`` holds the addresses of nodes that are no
+    longer in the stack file but still have to be removed from the cluster.
     """
     nodes = (*topology.nodes, *topology.retiring)
-    wanted = [(_TALOS, address, TALOS_PORT) for address in dict.fromkeys([*(node.address for node in nodes), *left])]
-    wanted += [(_KUBERNETES, address, topology.endpoint.port) for _, address in _balancers(topology)]
-    wanted += [(_KUBERNETES, node.address, API_PORT) for node in nodes if node.is_controlplane]
-    return tuple(Opening(first + _place(topology, address), address, port) for first, address, port in wanted)
+    targets = [
+        (_TALOS_BASE, address, TALOS_PORT) for address in dict.fromkeys([*(node.address for node in nodes), *left])
+    ]
+    targets += [(_KUBERNETES_BASE, address, topology.endpoint.port) for _, address in _balancers(topology)]
+    targets += [(_KUBERNETES_BASE, node.address, API_PORT) for node in nodes if node.is_controlplane]
+    return tuple(Opening(first + _offset(topology, address), address, port) for first, address, port in targets)
 
 
 def ways(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> dict[str, str]:
-    """Return what leads to each ``address:port`` and to the endpoint; nothing where machines are reached directly."""
+    """Map the endpoint and each ``address:port`` to its gateway address. Empty if nodes are reached directly."""
     if not topology.platform.door:
         return {}
-    gateway, found = topology.platform.entrances[0], openings(topology, left)
-    front = next(each for each in found if each.port != TALOS_PORT)
+    gateway, forwards = topology.platform.entrances[0], openings(topology, left)
+    api_forward = next(forward for forward in forwards if forward.port != TALOS_PORT)
     return {
-        f"{topology.endpoint.host}:{topology.endpoint.port}": f"{gateway}:{front.public_port}",
-        **{f"{each.address}:{each.port}": f"{gateway}:{each.public_port}" for each in found},
+        f"{topology.endpoint.host}:{topology.endpoint.port}": f"{gateway}:{api_forward.public_port}",
+        **{f"{forward.address}:{forward.port}": f"{gateway}:{forward.public_port}" for forward in forwards},
     }
 
 
-def every_address_has_a_port(topology: Topology) -> Iterator[Finding]:
-    """A large network has more addresses than the gateway has ports."""
-    known: list[tuple[Path, IPv4Address | IPv6Address]] = [
-        ((*topology.place_of(each), "address"), each.address) for each in topology.nodes
+def check_port_range(topology: Topology) -> Iterator[Finding]:
+    """Reject addresses beyond the range that the gateway ports cover, as can happen in a large network."""
+    addresses: list[tuple[Path, IPv4Address | IPv6Address]] = [
+        ((*topology.place_of(node), "address"), node.address) for node in topology.nodes
     ]
-    known += [(("apiServer", "loadBalancers", index), each) for index, each in _balancers(topology)]
-    for path, address in known if topology.platform.door else ():
-        if _place(topology, address) >= _SPAN:
-            message = f"has no port of the gateway: the first {_SPAN} addresses of the network have one"
-            yield Finding.at(path, address, message, "take a lower one, or leave platform.talosApi out")
+    addresses += [(("apiServer", "loadBalancers", index), balancer) for index, balancer in _balancers(topology)]
+    for path, address in addresses if topology.platform.door else ():
+        if _offset(topology, address) >= _SPAN:
+            message = f"has no gateway port, because only the first {_SPAN} addresses of the network get one"
+            yield Finding.at(path, address, message, "use a lower address, or remove platform.talosApi")
 
 
-def old_machines_have_no_port(topology: Topology) -> Iterator[Finding]:
-    """Who takes over a kubeadm cluster asks its etcd too."""
+def check_no_migration(topology: Topology) -> Iterator[Finding]:
+    """Reject port forwards during a kubeadm migration, which also needs access to the old cluster's etcd."""
     if topology.platform.door and topology.kubeadm:
-        message = "leads to no machine of the kubeadm cluster that is taken over"
-        cure = "leave it out, and run where private addresses are reached"
+        message = "does not forward to the machines of the kubeadm cluster"
+        cure = "remove it, and run from a host that can reach the private addresses"
         yield Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, cure)
 
 
 def _balancers(topology: Topology) -> Iterator[tuple[int, IPv4Address]]:
-    """Yield the load balancers in the network, each with its place in the list."""
+    """Yield the load balancers that are in the node network, each with its list index."""
     for index, address in enumerate(topology.api_server.load_balancers):
         if isinstance(address, IPv4Address) and topology.network.network_of(address):
             yield index, address
 
 
-def _place(topology: Topology, address: IPv4Address | IPv6Address) -> int:
-    """Return which address of its network it is, from 0 on."""
+def _offset(topology: Topology, address: IPv4Address | IPv6Address) -> int:
+    """Return an address's offset from the start of its network."""
     network = topology.network.network_of(address)
     return int(address) - int(network.network_address) if network else 0

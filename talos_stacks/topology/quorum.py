@@ -1,11 +1,11 @@
-"""What the loss of one zone or host leaves of a quorum: etcd's, and the storage cluster's."""
+"""The effect of losing one zone or host on a quorum, for etcd and for the storage cluster."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
 class Loss:
-    """A zone, or a host in its place, that holds ``held`` of ``total`` votes."""
+    """The loss of a zone (or a host) that holds ``held`` of ``total`` votes."""
 
     zone: str
     held: int
@@ -13,21 +13,21 @@ class Loss:
 
     @property
     def left(self) -> int:
-        """How many votes are left without the zone."""
+        """The number of votes that remain without the zone."""
         return self.total - self.held
 
     @property
     def majority(self) -> int:
-        """How many votes a majority is."""
+        """The number of votes needed for quorum."""
         return self.total // 2 + 1
 
     @property
     def survives(self) -> bool:
-        """Whether a majority is left."""
+        """Whether the remaining votes have quorum."""
         return self.left >= self.majority
 
     def words(self, votes: str) -> str:
-        """The arithmetic: ``has 2 of 3 control planes; losing it leaves 1, and a majority is 2``."""
+        """Describe the loss: ``has 2 of 3 control plane nodes; losing it leaves 1, and quorum needs 2``."""
         return (
-            f"has {self.held} of {self.total} {votes}; losing it leaves {self.left}, and a majority is {self.majority}"
+            f"has {self.held} of {self.total} {votes}; losing it leaves {self.left}, and quorum needs {self.majority}"
         )

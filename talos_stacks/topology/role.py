@@ -1,4 +1,4 @@
-"""What a machine is for, and what Talos calls it: many roles, two machine types."""
+"""Node roles. Each role maps to one of Talos's two machine types."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -6,33 +6,32 @@ from typing import Annotated, Literal
 
 from pydantic import Field, PlainValidator, ValidationInfo, WithJsonSchema, field_validator
 
-from talos_stacks.findings import near
 from talos_stacks.topology.labels import worker_may_set
-from talos_stacks.topology.model import Data, Model, refuse
+from talos_stacks.topology.model import Data, Model, refuse, refuse_unknown
 from talos_stacks.topology.types import DOMAIN, LABEL, matching, typed
 
 MachineType = Literal["controlplane", "worker"]
 _WORD = r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _LABEL = rf"({DOMAIN}/)?{_WORD}"
-_LABEL_CURE = "write a name of at most 63 letters, digits, -, _ and ., with a domain and a slash before it if you like"
+_LABEL_HINT = "use at most 63 letters, digits, -, _ and ., optionally after a domain prefix and a slash"
 _TAINT = r"([^:]*:)?(NoSchedule|PreferNoSchedule|NoExecute)"
 
 
 @dataclass(frozen=True)
 class Role:
-    """``name`` is what a node's ``role`` says; ``many`` are machines of it, in words."""
+    """A node role. ``name`` is the value of a node's ``role`` key, and ``many`` is the plural for messages."""
 
     name: str
     machine_type: MachineType
     many: str
     labels: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """What their Nodes have, beside what patches give them."""
+    """The labels of the role's Nodes, in addition to those from patches."""
     taints: Mapping[str, str] = field(default_factory=dict, hash=False)
-    """The same, each as ``effect`` or ``value:effect``."""
+    """The taints of the role's Nodes, each as ``effect`` or ``value:effect``."""
 
     @property
     def registered_taints(self) -> list[dict[str, str]]:
-        """The taints as kubelet registers them; later a worker may not change them itself."""
+        """The taints in the kubelet's registerWithTaints format. A worker cannot change them later."""
         parts = {key: taint.rpartition(":") for key, taint in self.taints.items()}
         return [
             {"key": key, **({"value": value} if value else {}), "effect": effect}
@@ -45,7 +44,7 @@ ROLES: dict[str, Role] = {
     for role in (
         Role("controlplane", "controlplane", "control planes"),
         Role(
-            "system",  # for what the cluster itself needs: pods that tolerate the taint, as its add-ons do
+            "system",  # reserved for cluster add-ons, which tolerate this taint
             "worker",
             "system nodes",
             labels={"talos-stacks/role": "system"},
@@ -54,64 +53,63 @@ ROLES: dict[str, Role] = {
         Role("worker", "worker", "workers"),
     )
 }
-"""Those that every stack has. A stack adds its own under ``roles``; patches of each are in `patches/role/<name>/`."""
+"""The built-in roles. A stack adds its own under ``roles``. A role's patches are in ``patches/role/<name>/``."""
 
 
 def parse_role(raw: object, info: ValidationInfo) -> str:
-    """Take the name of a role that every stack has, or of one of this stack: those are the context's ``roles``."""
+    """Parse the name of a built-in role, or of a custom role listed under ``roles`` in the validation context."""
     known = [*ROLES, *(info.context or {}).get("roles", ())]
     if not isinstance(raw, str) or raw not in known:
-        guess = near(raw, known) if isinstance(raw, str) else ""
-        refuse(f"is not one of {', '.join(known)}", f"write one of them{guess}")
+        refuse_unknown("role", known)
     return raw
 
 
 def parse_own_role(raw: object) -> str:
-    """Take the name of a role that a stack adds."""
+    """Parse the name of a custom role."""
     if raw in ROLES:
-        refuse("is a role that every stack has", "give yours another name")
-    return _OWN_NAME(raw)
+        refuse("is a built-in role", "use another name")
+    return _parse_role_name(raw)
 
 
 def _label_value(raw: object) -> str:
-    return "" if raw == "" else _VALUE(raw)
+    return "" if raw == "" else _parse_label_value(raw)
 
 
-_VALUE = matching(
-    _WORD, "the value of a label", "use at most 63 letters, digits, -, _ and ., in quotes if it is a number"
+_parse_label_value = matching(
+    _WORD, "a valid label value", "use at most 63 letters, digits, -, _ and ., and quote numbers"
 )
-_OWN_NAME = matching(LABEL, "the name of a role", "use lower-case letters, digits and hyphens")
+_parse_role_name = matching(LABEL, "a valid role name", "use lowercase letters, digits and hyphens")
 RoleName = Annotated[str, PlainValidator(parse_role), WithJsonSchema({"type": "string", "examples": ["worker"]})]
 OwnRoleName = Annotated[str, *typed(parse_own_role, "gpu", LABEL)]
 Taint = Annotated[
-    str, *typed(matching(_TAINT, "a taint", "write NoSchedule, or value:NoSchedule"), "NoSchedule", _TAINT)
+    str, *typed(matching(_TAINT, "a valid taint", "use NoSchedule or value:NoSchedule"), "NoSchedule", _TAINT)
 ]
 
-LabelName = Annotated[str, *typed(matching(_LABEL, "the name of a label", _LABEL_CURE), "example.net/rack", _LABEL)]
+LabelName = Annotated[str, *typed(matching(_LABEL, "a valid label name", _LABEL_HINT), "example.net/rack", _LABEL)]
 LabelValue = Annotated[str, *typed(_label_value, "", f"({_WORD})?")]
 
 
 class OwnRole(Model):
-    """A role of your own: what its machines have in common. Its patches are in `patches/role/<name>/`."""
+    """A custom role, with the settings that its nodes share. Its patches are in `patches/role/<name>/`."""
 
     machine_type: MachineType = "worker"
-    """What Talos calls its machines."""
+    """The Talos machine type of the role's nodes."""
     labels: dict[LabelName, LabelValue] = Field(default_factory=dict)
-    """Labels of their Nodes."""
+    """Kubernetes labels for the role's Nodes."""
     taints: dict[LabelName, Taint] = Field(default_factory=dict)
-    """Taints of their Nodes, by key: the effect, or value:effect."""
+    """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Data = Field(default_factory=dict)
-    """What each node of the role has, where neither the node nor its zone says it: any key of a node."""
+    """Default values for any node key. A node's own entry and its zone's `nodes` take precedence."""
 
     @field_validator("labels")
     @classmethod
-    def _can_be_set(cls, labels: dict[str, str], info: ValidationInfo) -> dict[str, str]:
+    def _validate_labels(cls, labels: dict[str, str], info: ValidationInfo) -> dict[str, str]:
         for label in labels:
             if info.data.get("machine_type") == "worker" and not worker_may_set(label):
-                message = f"has {label}, which Kubernetes lets no worker set on itself"
-                refuse(message, "use a prefix of your own", hidden=True)
+                message = f"has {label}, which Kubernetes does not allow a worker to set on itself"
+                refuse(message, "use your own prefix", hidden=True)
         return labels
 
     def named(self, name: str) -> Role:
-        """Return it as a role among the others."""
+        """Return this custom role as a ``Role`` with the given name."""
         return Role(name, self.machine_type, f"{name} nodes", self.labels, self.taints)

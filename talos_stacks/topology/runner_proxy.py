@@ -7,6 +7,7 @@ The program connects directly. The Talos provider plugin uses Talos's dialer, wh
 from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 
+from talos_stacks.findings import join_names
 from talos_stacks.topology.port_forwards import TALOS_PORT, ways
 from talos_stacks.topology.topology import Topology
 
@@ -28,9 +29,7 @@ def proxy_conflict(topology: Topology, environment: Mapping[str, str]) -> tuple[
             proxied[node.name] = host
     if not proxied:
         return None
-    names = ", ".join(list(proxied)[:_SHOWN_NODES])
-    if len(proxied) > _SHOWN_NODES:
-        names += f" and {len(proxied) - _SHOWN_NODES} more"
+    names = join_names(proxied, limit=_SHOWN_NODES)
     entries = dict.fromkeys(str(topology.network.network_of(ip_address(host)) or host) for host in proxied.values())
     return (
         f"{proxy} sends the Talos provider to {names} through a proxy, but the program connects directly",
@@ -39,7 +38,7 @@ def proxy_conflict(topology: Topology, environment: Mapping[str, str]) -> tuple[
 
 
 def is_direct(host: str, port: str, no_proxy: str) -> bool:
-    """Tell whether Go connects to an IP address without the proxy. Names and patterns such as 10.* match no address."""
+    """Return whether Go connects to an IP address directly. Names and patterns such as 10.* match no address."""
     address = ip_address(host)
     if address.is_loopback:
         return True

@@ -1,12 +1,13 @@
-"""The JSON schema of a stack file, from the models, so that editors complete and check it.
+"""Generate the stack file's JSON schema from the models, for completion and validation in editors.
 
-``talos-stacks schema`` prints it; ``make schema`` writes it to docs/stack.schema.json. It knows single values and keys.
-What must go together is checked by the rules alone.
+``talos-stacks schema`` prints it, and ``make schema`` writes it to docs/stack.schema.json. The schema covers single
+keys and values. Constraints between keys are checked only by the rules.
 """
 
 import ast
 import inspect
 import itertools
+import re
 from functools import cache
 from typing import Any
 
@@ -20,66 +21,69 @@ from talos_stacks.topology.role import ROLES
 
 CLUSTER_KEY, FOUNDATION_KEY = "talos-stacks:cluster", "talos-stacks:foundation"
 _NODE_ROLE = {"nodes": {"items": {"properties": {"role": {"enum": list(ROLES)}}}}}
-_ROLES_OF_ALL = {"if": {"not": {"required": ["roles"]}}, "then": {"properties": _NODE_ROLE}}
-"""A stack without roles of its own has those that all have."""
+_BUILT_IN_ROLES_ONLY = {"if": {"not": {"required": ["roles"]}}, "then": {"properties": _NODE_ROLE}}
+"""Limits ``role`` to the built-in roles if the stack defines none of its own."""
 _DRAFT = "http://json-schema.org/draft-07/schema#"
 
 
-class _Described(GenerateJsonSchema):
-    """Describes keys by the docstrings of attributes, and leaves out the titles that only repeat the keys.
+class _DocstringSchema(GenerateJsonSchema):
+    """Uses attribute docstrings as descriptions, and omits titles that only repeat the key.
 
-    Models could do that themselves, but then every start of the program would read their source.
+    Pydantic can read these docstrings itself, but would then parse the models' source at every program start.
     """
 
     def field_title_should_be_set(self, schema: Any) -> bool:
         return False
 
     def model_schema(self, schema: Any) -> JsonSchemaValue:
-        found = super().model_schema(schema)
-        texts: dict[str, str] = {}
+        json_schema = super().model_schema(schema)
+        descriptions: dict[str, str] = {}
         for model in reversed(schema["cls"].__mro__):
-            texts |= _docstrings(model) if issubclass(model, Model) else {}
+            descriptions |= _docstrings(model) if issubclass(model, Model) else {}
         for name, field in schema["cls"].model_fields.items():
-            if name in texts:
-                found["properties"][field.alias or name].setdefault("description", texts[name])
-        return found
+            if name in descriptions:
+                json_schema["properties"][field.alias or name].setdefault("description", descriptions[name])
+        return json_schema
 
 
 @cache
 def _docstrings(model: type[Model]) -> dict[str, str]:
-    """Return the docstrings of a class's own attributes; one that `shape_of` makes has none."""
+    """Return the unwrapped docstrings of a class's own attributes. A class made by ``shape_of`` has none."""
     try:
         parsed = ast.parse(inspect.getsource(model))
     except OSError:
         return {}
-    found: dict[str, str] = {}
-    for statements in (each.body for each in parsed.body if isinstance(each, ast.ClassDef)):
+    docstrings: dict[str, str] = {}
+    for statements in (node.body for node in parsed.body if isinstance(node, ast.ClassDef)):
         for pair in itertools.pairwise(statements):
             match pair:
                 case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
-                    found[name] = inspect.cleandoc(text)
-    return found
+                    docstrings[name] = re.sub(r"(?<!\n)\n(?!\n)", " ", inspect.cleandoc(text)).strip()
+    return docstrings
 
 
 def stack_schema() -> dict[str, Any]:
-    """Return the schema of ``Pulumi.<stack>.yaml``. Other keys than these two are Pulumi's business."""
+    """Return the schema of ``Pulumi.<stack>.yaml``. Only the cluster and foundation keys are constrained."""
     definitions: dict[str, Any] = {}
-    shapes: dict[str, type[Model]] = {kind: shape_of(kind) for kind in PLATFORMS}
-    shapes["foundation"] = Foundation
-    for name, shape in shapes.items():
-        schema = _shape_schema(shape)
+    models: dict[str, type[Model]] = {kind: shape_of(kind) for kind in PLATFORMS}
+    models["foundation"] = Foundation
+    for name, model in models.items():
+        schema = _model_schema(model)
         definitions.update(schema.pop("$defs"))
         definitions[name] = schema
         schema["title"] = f"A cluster on {name}" if name in PLATFORMS else "A foundation"
     for kind in PLATFORMS.values():
-        _in_short(definitions[kind.node.__name__])
-        definitions[kind.kind] |= _ROLES_OF_ALL
+        _allow_ranges(definitions[kind.node.__name__])
+        definitions[kind.kind] |= _BUILT_IN_ROLES_ONLY
     _allow_deprecated_key(definitions["Waiver"], "rule", "check")
     definitions["cluster"] = _cluster()
-    keys = {CLUSTER_KEY: {"$ref": "#/$defs/cluster"}, FOUNDATION_KEY: {"$ref": "#/$defs/foundation"}}
+    keys = {
+        CLUSTER_KEY: {"$ref": "#/$defs/cluster", "description": "The Talos cluster that this stack manages."},
+        FOUNDATION_KEY: {"$ref": "#/$defs/foundation", "description": "Shared Scaleway infrastructure for clusters."},
+    }
     return {
         "$schema": _DRAFT,
-        "title": "Stack file of talos-stacks",
+        "title": "talos-stacks stack file",
         "type": "object",
         "required": ["config"],
         "properties": {
@@ -89,13 +93,17 @@ def stack_schema() -> dict[str, Any]:
     }
 
 
-def _in_short(node: dict[str, Any]) -> None:
-    """Let the schema of a node take a range, and leave out what its role and its zone may say."""
+def _allow_ranges(node: dict[str, Any]) -> None:
+    """Add the range keys to a node schema, and make optional the keys that its role or zone can supply."""
     node["required"] = ["name"]
-    whole = {"type": "integer", "minimum": 0}
+    integer = {"type": "integer", "minimum": 0}
+    count = (
+        "Expand this entry to this many nodes, named NAME-01, NAME-02 and so on."
+        " Addresses and VM IDs count up with the number."
+    )
     node["properties"] |= {
-        "count": {**whole, "description": "How many machines this entry is, with numbers behind the name."},
-        "from": {**whole, "description": "The first of these numbers; 1 when left out."},
+        "count": {**integer, "description": count},
+        "from": {**integer, "description": "The number of the first node in a range. Defaults to 1."},
     }
 
 
@@ -107,8 +115,8 @@ def _allow_deprecated_key(definition: dict[str, Any], old: str, new: str) -> Non
 
 
 def _cluster() -> dict[str, Any]:
-    """Return the schema of a cluster: the platform's kind chooses which one holds."""
-    kinds = {"type": "string", "enum": list(PLATFORMS), "description": "What the machines run on."}
+    """Return the cluster schema, which selects a platform's schema by ``platform.kind``."""
+    kinds = {"type": "string", "enum": list(PLATFORMS), "description": "The platform that the nodes run on."}
     return {
         "type": "object",
         "required": ["platform"],
@@ -123,19 +131,19 @@ def _cluster() -> dict[str, Any]:
     }
 
 
-def _shape_schema(shape: type[Model]) -> JsonSchemaValue:
-    schema = shape.model_json_schema(schema_generator=_Described)
+def _model_schema(model: type[Model]) -> JsonSchemaValue:
+    schema = model.model_json_schema(schema_generator=_DocstringSchema)
     _keep_one_example(schema)
     return schema
 
 
 def _keep_one_example(schema: Any) -> None:
-    """Leave out the examples that only stand in for faulty values, see `topology.shape.example_of`."""
+    """Drop the examples that serve only as substitutes for invalid values. See ``introspection.example_of``."""
     if isinstance(schema, dict):
         if isinstance(schema.get("examples"), list):
             schema["examples"] = schema["examples"][:1]
-        for each in schema.values():
-            _keep_one_example(each)
+        for child in schema.values():
+            _keep_one_example(child)
     elif isinstance(schema, list):
-        for each in schema:
-            _keep_one_example(each)
+        for child in schema:
+            _keep_one_example(child)

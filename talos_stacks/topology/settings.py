@@ -1,4 +1,4 @@
-"""The small parts of a topology: versions, secrets, images, API server, kubelet, rollout, firewall, waivers."""
+"""The smaller sections of the stack file: versions, secrets, images, API server, rollout, firewall and waivers."""
 
 from typing import Annotated, Any, Literal
 
@@ -28,35 +28,36 @@ Architecture = Literal["amd64", "arm64"]
 
 
 class Versions(Model):
-    """What runs, and what the configuration is written for."""
+    """The Talos and Kubernetes versions, and the machine config version contract."""
 
     talos: VersionValue = Field(examples=["v1.13.9"])
-    """The Talos release that runs: boot image and installer. An image can name a newer one for its nodes."""
+    """The Talos version of the boot image and installer. Change it to upgrade; an image can set a newer version."""
     kubernetes: VersionValue = Field(examples=["v1.36.2"])
-    """The Kubernetes release that runs."""
+    """The Kubernetes version. Change it to upgrade, one minor version at a time."""
     contract: ContractValue = Field(examples=["v1.13"])
-    """The Talos minor version the cluster was created with. It stays what it was; changing it changes defaults."""
+    """The Talos minor version that the cluster was created with, which determines the machine config's format and
+    defaults. Do not change it when you upgrade."""
 
     @property
     def encryption_in_steps(self) -> bool:
-        """Whether API servers can read Secrets with a key before they write with it."""
+        """Whether API servers can have a key for reading Secrets before they use it for writing."""
         return self.talos.contract >= ENCRYPTION_IN_STEPS
 
     @property
     def plain(self) -> str:
-        """What `apiServer.encryption` is beside API servers that have no key."""
+        """The ``apiServer.encryption`` value that is compatible with API servers that have no key."""
         return "reads" if self.encryption_in_steps else "none"
 
 
 class Rotations(Model):
-    """How often each of these was rotated. One more is a rotation, which the next up carries out."""
+    """Rotation counters. Incrementing one makes the next update rotate that secret."""
 
     talos: Annotated[Whole, Field(ge=0)] = 0
-    """The CA of the Talos API: of the machines and of who may call them."""
+    """How often the Talos API CA was rotated. It signs the node and talosconfig certificates."""
     kubernetes: Annotated[Whole, Field(ge=0)] = 0
-    """The CA of Kubernetes: of its API servers, kubelets and administrators."""
+    """How often the Kubernetes CA was rotated. It signs the API server, kubelet and kubeconfig certificates."""
     token: Annotated[Whole, Field(ge=0)] = 0
-    """The bootstrap token, with which new machines join."""
+    """How often the bootstrap token was rotated. New nodes use it to join the cluster."""
 
     def __bool__(self) -> bool:
         """Whether anything was ever rotated."""
@@ -64,202 +65,207 @@ class Rotations(Model):
 
 
 class Secrets(Model):
-    """Where the cluster's machine secrets come from, once. The secrets themselves are in Pulumi's state only."""
+    """The source of the machine secrets when the cluster is created. They are stored only in the Pulumi state."""
 
     generate: Flag = False
-    """Make new ones with the cluster."""
+    """Generate new machine secrets when the cluster is created. Set either this or `importFrom`."""
     import_from: Text | None = None
-    """A secrets.yaml, the PKI directory of a kubeadm cluster, or machineSecrets, a secret of this stack. Read once."""
+    """Import the machine secrets once, from a secrets.yaml, a kubeadm PKI directory or the stack secret named
+    `machineSecrets`. Paths are relative to the project."""
     rotations: Rotations = Rotations()
-    """What was rotated since; talos-stacks rotate-ca and rotate-token count on."""
+    """Rotation counters, which `talos-stacks rotate-ca` and `rotate-token` increment."""
 
 
 class Overlay(Model):
-    """What a single-board computer needs to boot, as the Image Factory has it."""
+    """An Image Factory overlay, which a single-board computer needs in order to boot."""
 
     image: Text = Field(examples=["siderolabs/sbc-raspberrypi"])
-    """The overlay's image."""
+    """The overlay image, such as siderolabs/sbc-raspberrypi."""
     name: Text = Field(examples=["rpi_generic"])
-    """Which of its boards."""
+    """The name of the board within the overlay, such as rpi_generic."""
     options: dict[Text, Any] = Field(default_factory=dict)
-    """Options of that board."""
+    """Board-specific overlay options."""
 
 
 class Image(Model):
-    """What is built into a boot image and an installer: one schematic of the Image Factory."""
+    """The contents of a boot image and installer. Each image is one Image Factory schematic."""
 
     talos: VersionValue | None = Field(default=None, examples=["v1.13.10"])
-    """A newer Talos release than that of the other nodes, to try it on these first."""
+    """A newer Talos version for the nodes that use this image, to test it there first. Defaults to `versions.talos`."""
     architecture: Architecture | None = None
-    """The processors of its nodes, where they are not those of the cluster."""
+    """The CPU architecture of the nodes that use this image. Defaults to the cluster's `architecture`."""
     overlay: Overlay | None = None
-    """What boards need that do not boot by themselves."""
+    """The overlay for a single-board computer."""
+    # Sorted because the schematic ID depends on the order.
     extensions: Annotated[tuple[Text, ...], AfterValidator(distinct), AfterValidator(sorted_tuple)] = ()
-    """System extensions, such as siderolabs/qemu-guest-agent. Kept sorted: the schematic's id depends on it."""
+    """System extensions to include, such as siderolabs/qemu-guest-agent. The order does not matter."""
     extra_kernel_args: Annotated[tuple[Text, ...], AfterValidator(distinct)] = ()
-    """Kernel arguments. They belong here only, never in a patch."""
+    """Extra kernel arguments. Set them here, not in a patch."""
     secure_boot: Flag = False
-    """Whether image and installer are the signed ones."""
+    """Use the signed Secure Boot image and installer."""
 
     def has(self, extension: str) -> bool:
-        """Whether an extension is built in; ``qemu-guest-agent`` means ``siderolabs/qemu-guest-agent``."""
+        """Return whether the image has an extension. The ``siderolabs/`` prefix is optional."""
         return any(extension in (name, name.removeprefix("siderolabs/")) for name in self.extensions)
 
 
-def _not_of_kubernetes(prefix: str) -> str:
+def _reject_system_prefix(prefix: str) -> str:
     if prefix.startswith("system:"):
-        refuse("makes names of the provider those of Kubernetes itself, such as system:masters", "take another one")
+        refuse("would map OIDC names to built-in Kubernetes names such as system:masters", "use another prefix")
     return prefix
 
 
-_Prefix = Annotated[Text, AfterValidator(_not_of_kubernetes)]
+_Prefix = Annotated[Text, AfterValidator(_reject_system_prefix)]
 
 
 class Oidc(Model):
-    """Who may log in to the API server with tokens of an OpenID Connect provider."""
+    """OpenID Connect authentication for the Kubernetes API server."""
 
     issuer: Https = Field(examples=["https://login.example.net"])
-    """The provider's URL, as it is in the tokens."""
+    """The issuer URL, exactly as it appears in the tokens."""
     client_id: Text = Field(examples=["kubernetes"])
-    """The client the tokens are for."""
+    """The client ID that the tokens must be issued for."""
     username_claim: Text | None = None
-    """The claim with the user's name; Kubernetes's default is sub."""
+    """The claim to use as the user name. Kubernetes's default is sub."""
     username_prefix: _Prefix | None = None
-    """Put before every user's name; - for nothing."""
+    """A prefix for every user name. Use - for no prefix."""
     groups_claim: Text | None = None
-    """The claim with the user's groups."""
+    """The claim that lists the user's groups."""
     groups_prefix: _Prefix | None = None
-    """Put before every group's name."""
+    """A prefix for every group name."""
 
 
 class ApiServer(Model):
-    """Settings of kube-apiserver."""
+    """kube-apiserver settings."""
 
     cert_sans: Annotated[tuple[CertificateName, ...], AfterValidator(distinct)] = Field(default=(), alias="certSANs")
-    """More names and addresses for its certificate; endpoint, VIP and the nodes' addresses are there anyway."""
+    """Extra names and addresses for the API server certificate. The endpoint, VIP and node addresses are always
+    included."""
     load_balancers: Annotated[tuple[AnyAddress, ...], AfterValidator(distinct)] = ()
-    """Addresses of the load balancer that the endpoint's name leads to: into its certificate, through the firewall."""
+    """The addresses of the load balancers behind the endpoint. They are added to the certificate and allowed through
+    the firewall."""
     oidc: Oidc | None = None
-    """Log-in with tokens of an OpenID Connect provider."""
+    """Let users log in with tokens from an OpenID Connect provider."""
     encryption: Literal["none", "reads", "writes"] | None = None
-    """Encryption of Secrets in etcd: none; reads what is encrypted and encrypts nothing, from Talos 1.14 on; or writes,
-    which encrypts and still reads what is not. Left out it is as Talos generates it, for a cluster that began so."""
+    """Encryption at rest for Secrets: none, reads (decrypt only; needs Talos 1.14) or writes (encrypt, and still read
+    plaintext). If omitted, Talos's generated setting applies, which suits a cluster that was created with it."""
 
 
 class ServingCertificates(Model):
-    """Versions of the manifests that kubelet serving certificates need."""
+    """The versions of the add-ons that are installed with kubelet serving certificates."""
 
     approver: VersionValue = Field(examples=["v0.10.0"])
-    """The release of kubelet-serving-cert-approver."""
+    """The kubelet-serving-cert-approver version to install."""
     metrics_server: VersionValue = Field(examples=["v0.8.1"])
-    """The release of metrics-server."""
+    """The metrics-server version to install."""
 
 
 class Kubelet(Model):
-    """Settings of the kubelets."""
+    """Kubelet settings."""
 
     serving_certificates: ServingCertificates | None = None
-    """Serving certificates of the cluster's CA, rotated, with approver and metrics-server at pinned versions."""
+    """Give kubelets rotating serving certificates signed by the cluster CA, and install the certificate approver and
+    metrics-server."""
 
 
 class Drain(Model):
-    """How pods are moved away from a machine before it reboots into another Talos, or leaves the cluster."""
+    """How a node is drained before it reboots or is removed."""
 
     timeout: Annotated[Whole, Field(ge=0)] = 300
-    """Seconds in which the pods of a machine must be gone, within their disruption budgets; 0 moves none."""
+    """How long to wait for pods to be evicted, in seconds, respecting disruption budgets. 0 skips the drain."""
     on_timeout: Literal["stop", "continue"] = "stop"
-    """Whether a machine with pods left on it stops the run, and is let take pods again, or goes on all the same."""
+    """What to do if pods remain after the timeout: uncordon the node and stop the update, or continue anyway."""
 
 
-def _with_state(labels: tuple[str, ...]) -> tuple[str, ...]:
+def _require_state(labels: tuple[str, ...]) -> tuple[str, ...]:
     if labels and "STATE" not in labels:
-        refuse("leaves the machine its configuration, with which it joins again", "add STATE")
+        refuse("keeps the node's config, so the node would rejoin the cluster", "add STATE")
     return labels
 
 
 class Reset(Model):
-    """How a machine is reset that leaves the cluster."""
+    """How a node is reset when it is removed from the cluster."""
 
-    system_labels_to_wipe: Annotated[tuple[Text, ...], AfterValidator(distinct), AfterValidator(_with_state)] = (
+    system_labels_to_wipe: Annotated[tuple[Text, ...], AfterValidator(distinct), AfterValidator(_require_state)] = (
         "STATE",
         "EPHEMERAL",
     )
-    """The system partitions that are wiped; without any the whole system disk, and nothing boots from it.
-
-    EPHEMERAL includes ETCD, CRI, KUBELET and LOG where a node has them as partitions.
-    """
+    """The system partitions to wipe, where EPHEMERAL includes any ETCD, CRI, KUBELET and LOG partitions. An empty list
+    wipes the whole system disk, which then no longer boots."""
     reboot: Flag = True
-    """Whether it boots again; otherwise it is switched off."""
+    """Reboot the node after the reset. If false, the node is powered off."""
 
 
 class Rollout(Model):
-    """How changes are rolled out to running machines."""
+    """How changes are rolled out to running nodes."""
 
     apply_mode: Literal["auto", "no_reboot", "reboot", "staged"] = "auto"
-    """How Talos takes a new configuration; auto reboots only where it must. Control planes go one at a time always."""
+    """How a changed config is applied: auto reboots only if needed, reboot always does, no_reboot never does, and
+    staged waits for you to reboot the node. Control plane nodes always change one at a time."""
     workers_at_once: Annotated[Whole, Field(ge=1)] = 1
-    """How many workers change at the same time."""
+    """The number of workers to update in parallel."""
     timeout: Annotated[Whole, Field(ge=1)] = 600
-    """Seconds to wait for one machine to be back and healthy."""
+    """How long to wait for one node to come back and be healthy, in seconds."""
     drain: Drain = Drain()
-    """How pods are moved away before an upgrade of Talos."""
+    """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: Reset = Reset()
-    """How a machine is reset that leaves the cluster."""
+    """How nodes are reset when they are removed from the cluster."""
     staged: Flag = False
-    """Whether Talos installs an upgrade while it boots, not while it runs; that takes two reboots.
-
-    It has no effect from contract v1.14 on, where Talos cannot stage an upgrade.
-    """
+    """Install Talos upgrades during boot rather than on the running system, which takes two reboots. This has no
+    effect from contract v1.14 on, where Talos cannot stage an upgrade."""
     accept_quorum_loss: Flag = False
-    """For two control planes by design: lets one of them go down, although etcd stops until it is back."""
+    """With exactly two control plane nodes, allow one to go down even though etcd stops until it is back."""
     accept_unreadable_secrets: Flag = False
-    """Lets one run turn encryption at rest on, although API servers without the key cannot read new Secrets then."""
+    """Allow one update to enable encryption at rest, even though API servers without the key cannot read new Secrets
+    in the meantime."""
 
 
 class Backup(Model):
-    """Where snapshots of etcd are kept, and who can read them. Each upgrade of a control plane is preceded by one."""
+    """Where etcd snapshots are stored, and who can decrypt them. One is taken before each control plane upgrade."""
 
     recipients: Annotated[tuple[AgeRecipient, ...], AfterValidator(distinct)] = Field(min_length=1)
-    """The age keys that snapshots are encrypted to; talos-stacks etcd key makes that of the stack."""
+    """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""
     to: SnapshotPlace
-    """A folder, relative to the checkout, or s3://bucket/prefix."""
+    """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix."""
     endpoint: Text | None = Field(default=None, examples=["https://s3.example.net"])
-    """The URL of an S3 service that is not Amazon's."""
+    """The URL of an S3-compatible service. Defaults to Amazon S3."""
     region: Text | None = None
-    """The region of the bucket."""
+    """The region of the S3 bucket."""
 
 
 class Bootstrap(Model):
-    """How etcd starts when the cluster is created."""
+    """How etcd is bootstrapped when the cluster is created."""
 
     recover_from: Text = Field(examples=["backups/homelab.db.age"])
-    """The snapshot to start from, once: a file, relative to the checkout, or s3://bucket/key."""
+    """A snapshot to restore when the cluster is created: a file relative to the project, or s3://bucket/key. It has no
+    effect on an existing cluster."""
 
 
 Networks = Annotated[tuple[AnyNetwork, ...], OneOrMany(), AfterValidator(distinct)]
 
 
 class Firewall(Model):
-    """The ingress firewall of every node: what is not let in here is dropped.
+    """The ingress firewall on every node. Traffic that is not allowed here is dropped.
 
-    The nodes reach each other anyway: the Talos API, trustd, the kubelet, the pod network; only control planes reach
-    etcd. The load balancers reach the Kubernetes API, and so do pods.
+    Nodes can always reach each other's Talos API, trustd, kubelet and pod network, and control plane nodes can reach
+    etcd. Load balancers and pods can reach the Kubernetes API.
     """
 
     talos_api: Networks = Field(min_length=1, examples=["192.0.2.0/24"])
-    """Where operators and this program reach the Talos API from. Without it nobody could change a node again."""
+    """The networks that may reach the Talos API. Include operators and wherever Pulumi runs, or nobody can change the
+    nodes again."""
     kubernetes_api: Networks = ()
-    """Where the Kubernetes API is reached from without the load balancers in between."""
+    """The networks that may reach the Kubernetes API directly, without going through the load balancers."""
     kubelet: Networks = ()
-    """Where kubelets are asked from, such as by monitoring outside of the cluster."""
+    """The networks that may reach the kubelets, such as an external monitoring system."""
 
 
 class Waiver(Model):
-    """One check that may find something, on one node or on all. A waiver that waives nothing is a fault itself."""
+    """Accepts the findings of one check, on one node or on all. A waiver that matches no finding is an error."""
 
     check: Text = Field(examples=["worker-taint"])
-    """The id of the check, in brackets at the end of its findings."""
+    """The check id, shown in brackets at the end of each finding."""
     node: Name | None = None
-    """The node it is waived for; every node when left out."""
+    """The node that the waiver applies to. Defaults to all nodes."""
     reason: Text = Field(examples=["the cloud controller removes the taint"])
-    """Why this is right here, for whoever reads it next year."""
+    """Why the finding is acceptable, for future readers."""

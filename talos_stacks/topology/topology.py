@@ -1,4 +1,4 @@
-"""The whole of what is wanted of one cluster, as one frozen value."""
+"""The topology: the complete desired state of one cluster, as one frozen value."""
 
 from __future__ import annotations
 
@@ -48,60 +48,65 @@ def _with_default(images: dict[str, Image]) -> dict[str, Image]:
 
 
 IMAGE_FACTORY = "https://factory.talos.dev"
-"""The one of Talos's makers."""
+"""The public Image Factory that Sidero Labs runs."""
 
 
+# Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
 class Topology(Model):
-    """A cluster. Made by `topology.load` only, which has checked it: no rule is broken in a topology one can hold."""
+    """A Talos cluster."""
 
     name: Name = Field(examples=["homelab"])
-    """The cluster's name."""
+    """The cluster's name, as used in the machine configs and in the names of platform resources."""
     versions: Versions
-    """What runs. All three are required: a version left out would be whatever a plugin takes for the newest."""
+    """The Talos and Kubernetes versions and the config contract. All are required, so that no version depends on a
+    plugin's default."""
     architecture: Architecture = "amd64"
-    """The processors of the nodes; an image can have others."""
+    """The CPU architecture of the nodes. An image can override it."""
     secrets: Secrets = Field(default_factory=lambda: Secrets(generate=True))
-    """Where the machine secrets come from; new ones unless they are imported."""
+    """The source of the machine secrets. By default, new ones are generated."""
     endpoint_given: EndpointValue | None = Field(default=None, alias="endpoint")
-    """The URL of the Kubernetes API; https://<vip>:6443 when left out, on a single control plane its own address."""
+    """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the only
+    control plane node."""
     network: ClusterNetwork
-    """The networks."""
+    """The node, pod and service networks, the VIP, the CNI, and the DNS, NTP, proxy and mirror settings."""
     api_server: ApiServer = ApiServer()
-    """Settings of kube-apiserver."""
+    """kube-apiserver settings: certificate names, load balancers, OIDC and encryption at rest."""
     kubelet: Kubelet = Kubelet()
-    """Settings of the kubelets."""
+    """Kubelet settings for all nodes."""
     manifests: Manifests = Manifests()
-    """What control planes make in Kubernetes beside Talos's own objects."""
+    """Helm charts and YAML manifests that the control plane nodes apply in addition to Talos's own."""
     firewall: Firewall | None = None
-    """Who may open a connection to a node; everybody when left out."""
+    """The ingress firewall on every node. If omitted, all traffic is allowed."""
     image_factory: Https = IMAGE_FACTORY
-    """The Image Factory that boot images and installers come from."""
+    """The URL of the Image Factory that provides the boot images and installers."""
     images: Annotated[dict[Name, Image], AfterValidator(_with_default)] = Field(default={}, validate_default=True)
-    """Images by name. default is what a node gets that names none; without an entry it is plain Talos."""
+    """Images by name. Nodes use the image named default unless they set `image`, and that is plain Talos unless you
+    define it."""
     zones: dict[Name, Zone] = Field(default_factory=dict)
-    """Zones by name. With two or more, the loss of any one must leave a majority of etcd."""
+    """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: dict[OwnRoleName, OwnRole] = Field(default_factory=dict)
-    """Roles of your own by name, beside controlplane, system and worker."""
+    """Custom roles by name, in addition to the built-in controlplane, system and worker."""
     platform: Platform
-    """What the machines run on; kind chooses it."""
+    """The infrastructure that the nodes run on. `kind` determines the other keys."""
+    # ``load`` leaves out the nodes that are retiring or that join in a later update.
     nodes: tuple[Node, ...] = Field(min_length=1)
-    """The machines. Where the topology is loaded, those that are to retire or join later are not among them."""
+    """The cluster's nodes. An entry is one node, or a range of nodes if it has `count`."""
     kubeadm: Kubeadm | None = None
-    """A running kubeadm cluster that the nodes take over, one after the other."""
+    """An existing kubeadm cluster to migrate to Talos, one machine at a time."""
     allow_scheduling_on_control_planes: Flag = Field(default_factory=_without_workers)
-    """Whether control planes run ordinary pods; by default only where there is no worker."""
+    """Let control plane nodes run ordinary pods. Defaults to true only if the cluster has no workers."""
     bootstrap_node: Name | None = None
-    """The control plane that starts etcd, once; the first of the list at creation when left out."""
+    """The control plane node that bootstraps etcd when the cluster is created. Defaults to the first one listed."""
     bootstrap_given: Bootstrap | None = Field(default=None, alias="bootstrap")
-    """How etcd starts when the cluster is created; empty when left out."""
+    """Restore etcd from a snapshot when the cluster is created. By default, etcd starts empty."""
     rollout: Rollout = Rollout()
-    """How changes are rolled out to running machines."""
+    """How changes are rolled out to running nodes: parallelism, timeouts, draining and reboots."""
     backup: Backup | None = None
-    """Where snapshots of etcd are kept. Without it none is taken before an upgrade, and up says so."""
+    """Where etcd snapshots are stored. If omitted, upgrades run without a snapshot and log a warning."""
     data: Data = Field(default_factory=dict)
-    """Values of your own for all templates."""
+    """Free-form values for all patch templates."""
     waivers: tuple[Waiver, ...] = ()
-    """Findings of the checks that are right here, each with its reason. What is wrong in this file cannot be waived."""
+    """Findings of the machine config checks to accept. Errors in the stack file itself cannot be waived."""
 
     _warnings: tuple[Finding, ...] = PrivateAttr(default=())
     _places: tuple[Path, ...] = PrivateAttr(default=())
@@ -109,25 +114,25 @@ class Topology(Model):
 
     @property
     def warnings(self) -> tuple[Finding, ...]:
-        """What is allowed and worth a second look."""
+        """The warnings from validating the stack file."""
         return self._warnings
 
     @field_validator("nodes")
     @classmethod
-    def _know_their_roles(cls, nodes: tuple[Node, ...], info: ValidationInfo) -> tuple[Node, ...]:
-        own = info.data.get("roles", {})
+    def _attach_custom_roles(cls, nodes: tuple[Node, ...], info: ValidationInfo) -> tuple[Node, ...]:
+        custom = info.data.get("roles", {})
         for node in nodes:
-            if node.role not in ROLES:  # one that is faulty itself is not among them
-                node._own_role = own.get(node.role, OwnRole()).named(node.role)
+            if node.role not in ROLES:  # a custom role that failed validation is missing from info.data
+                node._own_role = custom.get(node.role, OwnRole()).named(node.role)
         return nodes
 
     @property
     def known_roles(self) -> tuple[Role, ...]:
-        """The roles that every stack has, and those of this one."""
-        return (*ROLES.values(), *(own.named(name) for name, own in self.roles.items()))
+        """The built-in roles and the stack's custom roles."""
+        return (*ROLES.values(), *(custom.named(name) for name, custom in self.roles.items()))
 
     def of_those_that_stay(self) -> Topology:
-        """Return the topology without the nodes that are to retire, or to join later; it remembers them."""
+        """Return a copy whose ``nodes`` excludes those that are retiring or that join in a later update."""
         later = self.move.later if self.move else ()
         nodes = tuple(node for node in self.nodes if not node.retire and node not in later)
         staying = self.model_copy(update={"nodes": nodes})
@@ -136,77 +141,77 @@ class Topology(Model):
 
     @property
     def retiring(self) -> tuple[Node, ...]:
-        """The nodes that are to leave the cluster, in the order of the file."""
+        """The nodes to remove from the cluster, in file order."""
         return tuple(node for node in self._written if node.retire)
 
     @property
     def move(self) -> Move | None:
-        """How the nodes take over the kubeadm cluster; None without one."""
+        """The kubeadm migration, or None."""
         if self.kubeadm is None:
             return None
         return Move(tuple(node for node in self._written or self.nodes if not node.retire), self.kubeadm)
 
     def place_of(self, node: Node) -> Path:
-        """Where a node is written in the file; those of a range are at one place."""
+        """Return a node's path in the stack file. All nodes of a range share one path."""
         index = (self._written or self.nodes).index(node)
         return self._places[index] if self._places else ("nodes", index)
 
     @property
     def controlplanes(self) -> tuple[Node, ...]:
-        """The control planes that stay, in the order of the file."""
+        """The control plane nodes that are not retiring, in file order."""
         return tuple(node for node in self.nodes if node.is_controlplane and not node.retire)
 
     @property
     def members(self) -> tuple[Node | KubeadmNode, ...]:
-        """The machines that may be members of etcd: the control planes that stay, and kubeadm's until they go."""
+        """The possible etcd members: the control plane nodes that are not retiring, and the kubeadm ones."""
         return (*self.controlplanes, *(self.move.control_planes if self.move else ()))
 
     @property
     def workers(self) -> tuple[Node, ...]:
-        """The workers that stay, in the order of the file."""
+        """The workers that are not retiring, in file order."""
         return tuple(node for node in self.nodes if not node.is_controlplane and not node.retire)
 
     @property
     def endpoint(self) -> Endpoint:
-        """Where the Kubernetes API is reached."""
+        """The Kubernetes API endpoint."""
         if self.endpoint_given:
             return self.endpoint_given
         return Endpoint(str(self.network.vip or self.controlplanes[0].address), API_PORT)
 
     @property
     def family(self) -> int:
-        """The family of IP over which machines are reached: 4 or 6."""
+        """The IP version used to reach the nodes: 4 or 6."""
         return self.nodes[0].address.version
 
     @property
     def talosconfig_endpoints(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """Where talosctl connects: the control planes' own addresses, never the VIP, which needs etcd to be there."""
+        """The talosctl endpoints: the control plane nodes' own addresses. Never the VIP, which depends on etcd."""
         return tuple(node.address for node in self.controlplanes)
 
     @property
     def talosconfig_nodes(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """What talosctl can speak to: all nodes, control planes first."""
+        """The addresses of all nodes for talosctl, control plane nodes first."""
         return tuple(node.address for node in (*self.controlplanes, *self.workers))
 
     @property
     def bootstrap(self) -> Node:
-        """The control plane that starts etcd when the cluster is created."""
+        """The control plane node that bootstraps etcd when the cluster is created."""
         return self.node(self.bootstrap_node) if self.bootstrap_node else self.controlplanes[0]
 
     def node(self, name: str) -> Node:
-        """The node of that name; KeyError without one."""
+        """Return the node with this name, or raise KeyError."""
         for node in self.nodes:
             if node.name == name:
                 return node
         raise KeyError(name)
 
     def nodes_in(self, zone: str) -> tuple[Node, ...]:
-        """The nodes of a zone, in the order of the file."""
+        """Return the nodes in a zone, in file order."""
         return tuple(node for node in self.nodes if node.zone == zone and not node.retire)
 
     @property
     def losses(self) -> tuple[Loss, ...]:
-        """What the loss of each zone leaves of etcd's quorum; nothing for a single zone, which claims nothing."""
+        """The effect of losing each zone on etcd quorum. Empty for a single zone, which promises no redundancy."""
         zones = [zone for zone in self.zones if self.nodes_in(zone)]
         total = len(self.controlplanes)
         losses = [Loss(zone, sum(node.zone == zone for node in self.controlplanes), total) for zone in zones]
@@ -214,69 +219,69 @@ class Topology(Model):
 
     @property
     def storage_losses(self) -> tuple[Loss, ...]:
-        """The same for the storage cluster, in which each storage zone has one vote."""
+        """The effect of losing each storage zone on the storage cluster's quorum, in which each has one vote."""
         voting = [name for name, zone in self.zones.items() if zone.storage]
         return tuple(Loss(zone, 1, len(voting)) for zone in voting) if len(self.zones) > 1 else ()
 
     @property
     def sites(self) -> tuple[tuple[Path, Site], ...]:
-        """The network and the zones, each with its place in the file."""
+        """The cluster-wide network settings and those of each zone, with their paths in the stack file."""
         return (("network",), self.network), *((("zones", name), zone) for name, zone in self.zones.items())
 
     def site_of(self, node: Node) -> Site:
-        """The settings of the place a node is in: its zone's, and what that leaves out as the network has it.
+        """Return a node's network settings: those of its zone, with defaults from ``network``.
 
-        Registry mirrors are those of the zone that `registryMirrorsOf` names, where the zone has that.
+        If the zone sets ``registryMirrorsOf``, the registry mirrors come from that other zone.
         """
         zone = self.zones.get(node.zone or "")
         if zone is None:
             return self.network
-        lender = self.zones.get(zone.registry_mirrors_of or "")
+        mirror_zone = self.zones.get(zone.registry_mirrors_of or "")
         site = zone.over(self.network)
-        return site.model_copy(update={"registry_mirrors": lender.registry_mirrors}) if lender else site
+        return site.model_copy(update={"registry_mirrors": mirror_zone.registry_mirrors}) if mirror_zone else site
 
     def link_of(self, node: Node) -> Link | None:
-        """How a node is connected, where more is known of it than the name of one port."""
+        """Return a node's primary link, if the stack file describes more than an interface name."""
         return self.platform.link_of(node)
 
     def image_of(self, node: Node) -> Image:
-        """The image a node boots and installs."""
+        """Return the image that a node boots and installs."""
         return self.images[node.image]
 
     def talos_of(self, node: Node) -> Version:
-        """The Talos release that a node is to run."""
+        """Return a node's desired Talos version."""
         return self.talos_in(self.image_of(node))
 
     def talos_in(self, image: Image) -> Version:
-        """The Talos release of an image: its own, or that of the cluster."""
+        """Return an image's Talos version, which defaults to the cluster's."""
         return image.talos or self.versions.talos
 
     def place_of_talos(self, node: Node) -> Path:
-        """Where the stack file says so."""
+        """Return the stack file path that sets a node's Talos version."""
         return ("images", node.image, "talos") if self.image_of(node).talos else ("versions", "talos")
 
     def architecture_of(self, node: Node) -> Architecture:
-        """The processors of a node."""
+        """Return a node's CPU architecture."""
         return self.image_of(node).architecture or self.architecture
 
     def installs(self, node: Node) -> bool:
-        """Whether the topology says which Talos a node runs; not where a waiver lets a patch name another installer."""
+        """Return whether the stack manages a node's Talos version. It does not if the installer check is waived."""
         return not any(waiver.check == "installer" and waiver.node in (None, node.name) for waiver in self.waivers)
 
     def interface_of(self, node: Node) -> str | None:
-        """The name of a node's interface: its link's, its own, the network's, the platform's; None without any."""
+        """Return a node's interface name from its link, its own key, ``network`` or the platform, or else None."""
         if link := self.link_of(node):
             return link.name
         return node.interface or self.network.interface or self.platform.default_interface
 
     def home_of(self, address: IPv4Address | IPv6Address) -> IPv4Network | IPv6Network | None:
-        """The subnet an address is in: a zone's, else a node network; None outside of all."""
+        """Return the subnet that contains an address: a zone's if possible, else a node network, else None."""
         routed = (network for zone in self.zones.values() for network in zone.networks)
         return next((network for network in routed if address in network), self.network.network_of(address))
 
     def with_prefix(self, address: IPv4Address | IPv6Address) -> str:
-        """Return a node's address with the prefix length of the subnet that holds it: ``192.168.1.121/24``."""
+        """Return a node address with the prefix length of its subnet, such as ``192.168.1.121/24``."""
         network = self.home_of(address)
         if network is None:
-            raise ValueError(f"{address} is in no node network")
+            raise ValueError(f"{address} is not in any node network")
         return f"{address}/{network.prefixlen}"

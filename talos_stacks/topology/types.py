@@ -1,4 +1,4 @@
-"""The types of single values: here raw text becomes an address, a network, a name, or is refused with a cure."""
+"""Annotated types for single values. Each parses raw text into an address, network or name, or rejects it."""
 
 from __future__ import annotations
 
@@ -25,129 +25,129 @@ DOMAIN = rf"{LABEL}(\.{LABEL})*"
 
 
 def text(raw: object, what: str) -> str:
-    """Return ``raw`` if it is one line of text that is not empty; refuse anything else as not being ``what``."""
+    """Return ``raw`` if it is a single non-empty line. ``what`` describes the expected value for the message."""
     if not isinstance(raw, str) or not raw.strip():
-        refuse(f"is not {what}", f"write {what}" + (" in quotes" if isinstance(raw, bool | int | float) else ""))
+        refuse(f"is not {what}", f"use {what}" + (" in quotes" if isinstance(raw, bool | int | float) else ""))
     if len(raw.splitlines()) > 1:
-        refuse("has more than one line", f"write {what} in one line", hidden=True)
+        refuse("has more than one line", f"use {what} on a single line", hidden=True)
     return raw
 
 
 def matching(pattern: str, what: str, cure: str, wrong: str = "") -> Callable[[object], str]:
-    """Return what takes text of a pattern; it refuses other text as not being ``what``, or in the words ``wrong``."""
+    """Return a parser for text that matches ``pattern``. ``wrong`` overrides the message "is not ``what``"."""
 
     def parse(raw: object) -> str:
-        given = text(raw, what)
-        if not re.fullmatch(pattern, given):
+        value = text(raw, what)
+        if not re.fullmatch(pattern, value):
             refuse(wrong or f"is not {what}", cure)
-        return given
+        return value
 
     return parse
 
 
 def parse_ip(raw: object) -> IPv4Address | IPv6Address:
-    """Take an address of either family; refuse one with a prefix length, and one no machine can have."""
+    """Parse an IPv4 or IPv6 host address without a prefix length."""
     if isinstance(raw, IPv4Address | IPv6Address):
         return raw
     try:
         address = ip_address(text(raw, "an IP address"))
     except ValueError:
-        refuse("is not an IP address", "write an address alone, such as 192.168.1.121, without a prefix length")
+        refuse("is not a valid IP address", "use an address without a prefix length, such as 192.168.1.121")
     if isinstance(address, IPv6Address) and address.ipv4_mapped:
-        refuse("is an IPv4 address in the form of IPv6", f"write {address.ipv4_mapped}")
-    _refuse_nobodys(address)
+        refuse("is an IPv4-mapped IPv6 address", f"use {address.ipv4_mapped}")
+    _require_host_address(address)
     return address
 
 
-def _refuse_nobodys(address: IPv4Address | IPv6Address) -> None:
+def _require_host_address(address: IPv4Address | IPv6Address) -> None:
     if is_nobodys(address):
-        refuse("is an address no machine can have", "write the address of one machine")
+        refuse("is a reserved, multicast or unspecified address", "use the address of a single host")
 
 
 def parse_address(raw: object) -> IPv4Address:
-    """Take an IPv4 address."""
+    """Parse an IPv4 address."""
     address = parse_ip(raw)
     if not isinstance(address, IPv4Address):
-        refuse("is an IPv6 address", "write an IPv4 address")
+        refuse("is an IPv6 address", "use an IPv4 address")
     return address
 
 
 def parse_any_network(raw: object) -> IPv4Network | IPv6Network:
-    """Take a network of either family in CIDR form; refuse one with host bits and one without a prefix length."""
+    """Parse an IPv4 or IPv6 network in CIDR notation. The prefix length is required, and host bits must be zero."""
     if isinstance(raw, IPv4Network | IPv6Network):
         return raw
-    given = text(raw, "a network")
+    value = text(raw, "a network")
     try:
-        network = ip_network(given, strict=False)
+        network = ip_network(value, strict=False)
     except ValueError:
-        refuse("is not a network", "write it as address and prefix length, such as 192.168.1.0/24")
-    if "/" not in given:
-        refuse("has no prefix length", "write it as address and prefix length, such as 192.168.1.0/24")
-    if ip_address(given.split("/")[0]) != network.network_address:
-        refuse("is not the start of a network", f"write {network}")
+        refuse("is not a valid network", "use CIDR notation, such as 192.168.1.0/24")
+    if "/" not in value:
+        refuse("has no prefix length", "use CIDR notation, such as 192.168.1.0/24")
+    if ip_address(value.split("/")[0]) != network.network_address:
+        refuse("has host bits set", f"use {network}")
     return network
 
 
 def parse_network(raw: object) -> IPv4Network:
-    """Take an IPv4 network in CIDR form."""
+    """Parse an IPv4 network in CIDR notation."""
     network = parse_any_network(raw)
     if not isinstance(network, IPv4Network):
-        refuse("is an IPv6 network", "write an IPv4 network: nodes are reached over IPv4")
+        refuse("is an IPv6 network", "use an IPv4 network: nodes are reached over IPv4")
     return network
 
 
 def parse_host(raw: object) -> str:
-    """Take a DNS name or an IP address; refuse one no machine can have."""
-    given = text(raw, "a DNS name or an IP address")
+    """Parse a DNS name or a host IP address."""
+    value = text(raw, "a DNS name or an IP address")
     try:
-        address = ip_address(given)
+        address = ip_address(value)
     except ValueError:
-        if not is_domain(given):
-            refuse("is neither a DNS name nor an IP address", "write one, such as k8s.example.net or 192.168.1.1")
+        if not is_domain(value):
+            refuse("is neither a DNS name nor an IP address", "use a value such as k8s.example.net or 192.168.1.1")
     else:
-        _refuse_nobodys(address)
-    return given
+        _require_host_address(address)
+    return value
 
 
 def parse_certificate_name(raw: object) -> str:
-    """Take what a certificate can be for: a host, or all of a domain."""
-    given = text(raw, "a DNS name or an IP address")
-    return given if is_domain(given.removeprefix("*.")) else parse_host(given)
+    """Parse a certificate SAN: a host or a wildcard domain."""
+    value = text(raw, "a DNS name or an IP address")
+    return value if is_domain(value.removeprefix("*.")) else parse_host(value)
 
 
-def is_domain(given: str) -> bool:
-    """Whether a text is a DNS name, in letters of any case."""
-    return len(given) <= 253 and bool(re.fullmatch(f"(?i:{DOMAIN})", given)) and not re.fullmatch(r"[0-9.]+", given)
+def is_domain(value: str) -> bool:
+    """Return whether a string is a DNS name, ignoring case."""
+    return len(value) <= 253 and bool(re.fullmatch(f"(?i:{DOMAIN})", value)) and not re.fullmatch(r"[0-9.]+", value)
 
 
 def url_of(raw: object, what: str, form: str) -> SplitResult:
-    """Return the parts of a URL; refuse what is none, and one with a user in it: no credentials in a stack file."""
-    given = text(raw, what)
+    """Split a URL. Reject one with user info, because credentials do not belong in a stack file."""
+    value = text(raw, what)
     try:
-        url = urlsplit(given)
-        user, _ = url.username, url.port  # each may raise
+        url = urlsplit(value)
+        user, _ = url.username, url.port  # either may raise ValueError
     except ValueError:
-        refuse(f"is not {what}", form, hidden="@" in given)
+        refuse(f"is not {what}", form, hidden="@" in value)
     if user is not None:
-        refuse("is a URL with a user in it", f"leave the user out; {form}", hidden=True)
+        refuse("is a URL with credentials", f"remove the credentials, and {form}", hidden=True)
     return url
 
 
 def parse_https(raw: object) -> str:
-    """Take an ``https://`` URL with a host, without user, query or fragment, and leave it as it is written.
+    """Validate an ``https://`` URL without user info, query or fragment, and return it unchanged.
 
-    What compares such a URL as text, as tokens are with their issuer's, tells ``https://a/`` from ``https://a``.
+    It is not normalized, because ``https://a/`` and ``https://a`` differ when compared as text, as token issuers are.
     """
-    what, form = "an https:// URL", "write it as https://host or https://host:port"
-    url, given = url_of(raw, what, form), str(raw)
-    if url.scheme != "https" or not url.hostname or url.query or url.fragment or re.search(r"\s", given):
+    what, form = "an https:// URL", "use https://host or https://host:port"
+    url, value = url_of(raw, what, form), str(raw)
+    if url.scheme != "https" or not url.hostname or url.query or url.fragment or re.search(r"\s", value):
         refuse(f"is not {what}", form)
-    return given
+    return value
 
 
 def parse_proxy(raw: object) -> str:
-    """Take the URL of a proxy, with its port."""
-    what, form = "the URL of a proxy", "write it as http://proxy.example.net:3128"
+    """Parse a proxy URL, which must include the port."""
+    what, form = "a proxy URL", "use the form http://proxy.example.net:3128"
     url = url_of(raw, what, form)
     if (
         url.scheme not in ("http", "https")
@@ -161,22 +161,22 @@ def parse_proxy(raw: object) -> str:
 
 
 def parse_endpoint(raw: object) -> Endpoint:
-    """Take ``https://host:port``; refuse another scheme, no host, no port, a path."""
+    """Parse ``https://host:port``. The port is required, and a path is not allowed."""
     if isinstance(raw, Endpoint):
         return raw
-    form = "write it as https://host:6443"
+    form = "use the form https://host:6443"
     url = url_of(raw, "an https:// URL", form)
-    if not str(raw).startswith("https://"):  # Talos writes the scheme in small letters
+    if not str(raw).startswith("https://"):  # Talos writes the scheme in lowercase
         refuse("is not an https:// URL", form)
     if not url.hostname:
         refuse("has no host", form)
     if not url.port:
-        refuse("has no port", f"{form} (a URL without one means 443, and Kubernetes listens on 6443)")
+        refuse("has no port", f"{form} (the default would be 443, but Kubernetes listens on 6443)")
     if url.path not in ("", "/") or url.query or url.fragment:
-        refuse("has more than a host and a port", form)
+        refuse("has a path, query or fragment", form)
     host = url.netloc.rpartition(":")[0].strip("[]")
     if not _is_host(host):
-        refuse("has a host that is neither a DNS name nor the IP address of a machine", form)
+        refuse("has a host that is neither a DNS name nor a host IP address", form)
     return Endpoint(host, url.port, str(raw))
 
 
@@ -188,71 +188,73 @@ def _is_host(host: str) -> bool:
 
 
 class OneOrMany:
-    """Takes a single value where a list is meant, and says so in the JSON schema."""
+    """Accepts a single value in place of a list, in both validation and the JSON schema."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        """Put a single value into a list before the list is checked."""
-        return no_info_before_validator_function(_listed, handler(source))
+        """Wrap a single value in a list before validating it."""
+        return no_info_before_validator_function(_as_list, handler(source))
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        """Allow what the list holds, or the list."""
+        """Allow either a single item or the list."""
         many = handler(core)
         return {"anyOf": [many["items"], many]}
 
 
-def _listed(raw: object) -> object:
+def _as_list(raw: object) -> object:
     return raw if isinstance(raw, list | tuple) else [raw]
 
 
 def distinct(values: tuple[T, ...]) -> tuple[T, ...]:
-    """Refuse a list that holds the same value twice: most of Talos's lists would keep both."""
-    again = next((value for at, value in enumerate(values) if value in values[:at]), None)
-    if again is not None:
-        refuse(f"has {show(again)} twice", "write it once", hidden=True)
+    """Reject a list with a duplicate value, because most Talos lists would keep both."""
+    duplicate = next((value for index, value in enumerate(values) if value in values[:index]), None)
+    if duplicate is not None:
+        refuse(f"lists {show(duplicate)} twice", "remove the duplicate", hidden=True)
     return values
 
 
 def sorted_tuple(values: tuple[str, ...]) -> tuple[str, ...]:
-    """Put a list into its one order."""
+    """Sort a list, so that its order in the file does not matter."""
     return tuple(sorted(values))
 
 
 def typed(parse: Callable[[object], T], example: str = "", pattern: str = "", **schema: Any) -> Any:
-    """Return the annotations of a value: how it is parsed and how the JSON schema describes it."""
+    """Return the annotations for a value type: its parser and its JSON schema."""
     examples = {"examples": [example]} if example else {}
     form = {"pattern": f"^{pattern}$"} if pattern else {}
     return (PlainValidator(parse), WithJsonSchema({"type": "string", **examples, **form, **schema}))
 
 
 _RECIPIENT = r"age1[02-9ac-hj-np-z]{58}"
-_RECIPIENT_CURE = "write one such as age1..., which `talos-stacks etcd key` prints"
-_PLACE = r"s3://[a-z0-9][a-z0-9.-]+(/[^\s]*)?|[^\s:]+"
-_PLACE_CURE = "write a folder, or s3://bucket/prefix"
+_RECIPIENT_HINT = "use a public key that starts with age1, as `talos-stacks etcd key` prints it"
+_LOCATION = r"s3://[a-z0-9][a-z0-9.-]+(/[^\s]*)?|[^\s:]+"
+_LOCATION_HINT = "use a directory or s3://bucket/prefix"
 _MAC = r"[0-9A-Fa-f][02468ACEace](:[0-9A-Fa-f]{2}){5}"
-"""An odd second digit makes it the address of a group, which no port has."""
-_MAC_CURE = "write it as BC:24:11:00:00:01, with an even second digit"
+"""A unicast MAC address. An odd second digit would make it multicast."""
+_MAC_HINT = "use the form BC:24:11:00:00:01, with an even second digit"
 _CIDR = r"[0-9a-fA-F.:]+/[0-9]{1,3}"
-_NAME_CURE = "use at most 63 lower-case letters, digits and hyphens, with a letter or digit at both ends (RFC 1123)"
-_INTERFACE_CURE = "write the kernel's name of it, such as eth0 or enp3s0, at most 15 characters"
+_NAME_HINT = "use at most 63 lowercase letters, digits and hyphens, with no hyphen at either end (RFC 1123)"
+_INTERFACE_HINT = "use the kernel's name, such as eth0 or enp3s0, with at most 15 characters"
 
-Text = Annotated[str, *typed(lambda raw: text(raw, "text"), minLength=1)]
+Text = Annotated[str, *typed(lambda raw: text(raw, "a non-empty string"), minLength=1)]
 _ID = r"[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_ID_CURE = "write the id that `openstack ... list` shows: a name can belong to several"
+_ID_HINT = "use the ID that `openstack ... list` shows, because names are not unique"
 
 OpenStackId = Annotated[
     str,
-    *typed(matching(_ID, "an id of OpenStack", _ID_CURE), "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", f"({_ID})"),
+    *typed(matching(_ID, "an OpenStack ID", _ID_HINT), "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", f"({_ID})"),
 ]
 Flag = StrictBool
 Whole = StrictInt
-Name = Annotated[str, *typed(matching(LABEL, "a name", _NAME_CURE), "", LABEL)]
-Domain = Annotated[str, *typed(matching(DOMAIN, "a DNS name", "write one such as cluster.local"), "cluster.local")]
+Name = Annotated[str, *typed(matching(LABEL, "a valid name", _NAME_HINT), "", LABEL)]
+Domain = Annotated[str, *typed(matching(DOMAIN, "a DNS name", "use a name such as cluster.local"), "cluster.local")]
 Interface = Annotated[
-    str, *typed(matching(r"[^\s/:]{1,15}", "a network interface", _INTERFACE_CURE), "eth0", r"[^\s/:]{1,15}")
+    str, *typed(matching(r"[^\s/:]{1,15}", "a valid interface name", _INTERFACE_HINT), "eth0", r"[^\s/:]{1,15}")
 ]
-Mac = Annotated[str, *typed(matching(_MAC, "a MAC address of one port", _MAC_CURE), "BC:24:11:00:00:01", _MAC)]
-AgeRecipient = Annotated[str, *typed(matching(_RECIPIENT, "an age recipient", _RECIPIENT_CURE), "", _RECIPIENT)]
-SnapshotPlace = Annotated[str, *typed(matching(_PLACE, "a place for snapshots", _PLACE_CURE), "s3://backups/homelab")]
+Mac = Annotated[str, *typed(matching(_MAC, "a unicast MAC address", _MAC_HINT), "BC:24:11:00:00:01", _MAC)]
+AgeRecipient = Annotated[str, *typed(matching(_RECIPIENT, "an age recipient", _RECIPIENT_HINT), "", _RECIPIENT)]
+SnapshotPlace = Annotated[
+    str, *typed(matching(_LOCATION, "a snapshot location", _LOCATION_HINT), "s3://backups/homelab")
+]
 Host = Annotated[str, *typed(parse_host, "k8s.example.net")]
 CertificateName = Annotated[str, *typed(parse_certificate_name, "k8s.example.net")]
 Https = Annotated[str, *typed(parse_https, "https://example.net", r"https://.+")]

@@ -1,4 +1,4 @@
-"""A local volume: a disk of every worker that pods may use through the kubelet."""
+"""Local volumes: dedicated worker disks that pods can use through the kubelet."""
 
 from dataclasses import dataclass
 from typing import Annotated, Literal, Self
@@ -9,48 +9,48 @@ from talos_stacks.topology.disk import Disk
 from talos_stacks.topology.model import Model, refuse
 from talos_stacks.topology.types import Name, matching, typed
 
-_LONGEST = 34
+_MAX_NAME_LENGTH = 34
 _SIZE = r"[1-9][0-9]*(MB|GB|TB|MiB|GiB|TiB)"
 
 
-def _fits_a_label(name: str) -> str:
-    if len(name) > _LONGEST:
-        cure = f"use at most {_LONGEST} characters"
-        refuse("is too long: the name of a volume becomes the label of a partition", cure)
+def _validate_name_length(name: str) -> str:
+    if len(name) > _MAX_NAME_LENGTH:
+        cure = f"use at most {_MAX_NAME_LENGTH} characters"
+        refuse("is too long for a volume name, which becomes a partition label", cure)
     return name
 
 
-VolumeName = Annotated[Name, AfterValidator(_fits_a_label)]
-Size = Annotated[str, *typed(matching(_SIZE, "a size", "write a whole number and a unit, such as 100GiB"), "", _SIZE)]
+VolumeName = Annotated[Name, AfterValidator(_validate_name_length)]
+Size = Annotated[str, *typed(matching(_SIZE, "a valid size", "use an integer and a unit, such as 100GiB"), "", _SIZE)]
 
 
 class Volume(Model):
-    """A filesystem on a disk of its own, mounted at /var/mnt/<name>. Talos formats the disk when it is empty."""
+    """A filesystem on a dedicated disk, mounted at /var/mnt/<name>. Talos formats the disk if it is empty."""
 
     disk: Name = Field(examples=["local"])
-    """The name of the disk in each worker's disks."""
+    """The disk to use, by its name in each worker's `disks`."""
     min_size: Size = Field(examples=["100GiB"])
-    """What it must have at least; it grows over the whole disk."""
+    """The minimum size with a unit, such as 100GiB. The volume grows to fill the disk."""
     filesystem: Literal["xfs", "ext4"] = "xfs"
-    """The filesystem."""
+    """The filesystem to format the volume with."""
 
 
 @dataclass(frozen=True)
 class SizedDisk:
-    """A disk that a platform makes, which has the only one of this size on its machine."""
+    """A disk that the platform creates, identified by a size that is unique on its node."""
 
     size: int
     unit: Literal["GiB", "GB"] = "GiB"
 
     @property
     def identity(self) -> str:
-        """Its size: nothing else is known of it before it is made."""
+        """The size, which is all that is known about the disk before it is created."""
         return f"{self.size} {self.unit}"
 
 
 @dataclass(frozen=True)
 class LocalVolume:
-    """A volume on the disk of one node."""
+    """A volume on one node's disk."""
 
     name: str
     volume: Volume
@@ -58,10 +58,10 @@ class LocalVolume:
 
     @classmethod
     def filling(cls, disk: Disk | SizedDisk, size: int, name: str, filesystem: str) -> Self:
-        """Return one that takes all of a disk of so many GiB; some of that is the partition table's, hence GB."""
+        """Return a volume that fills a disk of ``size`` GiB. Its minimum is in GB, to allow for the partition table."""
         return cls(name, Volume.model_construct(disk=name, min_size=f"{size}GB", filesystem=filesystem), disk)
 
     @property
     def mount_point(self) -> str:
-        """Where Talos mounts it."""
+        """The path where Talos mounts the volume."""
         return f"/var/mnt/{self.name}"

@@ -1,4 +1,4 @@
-"""What the machines of one place share of the network, and which a zone can have otherwise than the whole cluster."""
+"""Network settings that apply cluster-wide and that a zone can override."""
 
 from __future__ import annotations
 
@@ -24,95 +24,95 @@ from talos_stacks.topology.types import (
 )
 
 _REGISTRY = r"(?!index\.docker\.io$)(\*|[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?)"
-_REGISTRY_CURE = "write it as image references have it, such as docker.io"
+_REGISTRY_HINT = "use the name as it appears in image references, such as docker.io"
 
 ProxyUrl = Annotated[str, *typed(parse_proxy, "http://proxy.example.net:3128")]
-Registry = Annotated[str, *typed(matching(_REGISTRY, "the name of a registry", _REGISTRY_CURE), "", _REGISTRY)]
-"""As image references have it, or ``*`` for all others."""
+Registry = Annotated[str, *typed(matching(_REGISTRY, "a registry name", _REGISTRY_HINT), "", _REGISTRY)]
+"""A registry name as used in image references, or ``*`` for all other registries."""
 Mirrors = dict[Registry, Annotated[tuple[Https, ...], Field(min_length=1), AfterValidator(distinct)]]
 
 
 def path_of(mirror: str) -> str:
-    """The path of a mirror's URL; empty where containerd finds the registry at the root of the host."""
+    """Return the path of a mirror URL, or "" if the registry is at the root of the host."""
     return urlsplit(mirror).path.rstrip("/")
 
 
 class Proxy(Model):
-    """How machines reach what is outside of the site."""
+    """The HTTP proxy for outbound connections from nodes."""
 
     http: ProxyUrl | None = None
-    """The proxy for http:// URLs."""
+    """The proxy for http:// URLs, including its port."""
     https: ProxyUrl | None = None
-    """The proxy for https:// URLs."""
+    """The proxy for https:// URLs, including its port."""
     no_proxy: Annotated[tuple[Text, ...], AfterValidator(distinct)] = ()
-    """More hosts to reach without the proxy; the cluster's own networks, names and endpoint always are."""
+    """Extra hosts to reach without the proxy. The cluster's own networks, names and endpoint are always included."""
 
     @model_validator(mode="after")
-    def _leads_somewhere(self) -> Proxy:
+    def _validate_not_empty(self) -> Proxy:
         if self.http is None and self.https is None:
-            refuse("names no proxy", "give http, https or both, or leave it out", hidden=True)
+            refuse("has no proxy URL", "set http, https or both, or remove the key", hidden=True)
         return self
 
 
 class Site(Model):
-    """Settings of a place. Each can be left out: in a zone for the network's own, there for Talos's default."""
+    """Network settings. A zone's settings default to those in ``network``, and those default to Talos's."""
 
     gateway_given: Gateways | None = Field(default=None, alias="gateway")
-    """The default route of nodes whose address the platform does not give; or a list of that of IPv4 and that of IPv6,
-    which routers can also advertise."""
+    """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one can
+    be omitted if routers advertise it."""
     nameservers: Annotated[tuple[AnyAddress, ...], AfterValidator(distinct)] = ()
-    """DNS servers of the nodes; Talos's own default when left out."""
+    """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     time_servers: Annotated[tuple[Host, ...], AfterValidator(distinct)] = ()
-    """NTP servers of the nodes; Talos's own default when left out."""
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     proxy: Proxy | None = None
-    """The HTTP proxy of the nodes."""
+    """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
     registry_mirrors: Mirrors = Field(default_factory=dict)
-    """Where images of a registry are pulled from instead, in order of preference. A URL with a path is used as it is:
-    it says itself where its /v2 is. To one without, containerd adds /v2."""
+    """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2; containerd
+    appends /v2 to a URL without a path."""
 
     @property
     def gateways(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The default routes, one for each family at most."""
+        """The default gateways, at most one per IP family."""
         return self.gateway_given or ()
 
     @property
     def gateway(self) -> IPv4Address | None:
-        """The default route of IPv4."""
-        return next((each for each in self.gateways if isinstance(each, IPv4Address)), None)
+        """The IPv4 default gateway."""
+        return next((gateway for gateway in self.gateways if isinstance(gateway, IPv4Address)), None)
 
     @property
     def registries_with_paths(self) -> frozenset[str]:
-        """The registries whose mirrors' URLs are whole, so that containerd must not add /v2 to them."""
+        """The registries whose mirror URLs have a path, to which containerd must not append /v2."""
         return frozenset(name for name, mirrors in self.registry_mirrors.items() if any(map(path_of, mirrors)))
 
     def over(self, other: Site) -> Site:
-        """What this one says, and what it leaves out as ``other`` says it."""
+        """Return these settings, with missing values taken from ``other``."""
         values = {key: getattr(self, key) or getattr(other, key) for key in Site.model_fields}
         gateways = {gateway.version: gateway for gateway in (*other.gateways, *self.gateways)}
         return Site.model_construct(**{**values, "gateway_given": tuple(gateways.values())})
 
 
 class Zone(Site):
-    """A site, a rack, an availability zone. Two zones or more are a claim: the cluster survives the loss of any one."""
+    """A site, rack or availability zone. With two or more, the cluster must survive the loss of any one."""
 
     network_given: Subnets | None = Field(default=None, alias="network")
-    """The subnet of its nodes, where zones are routed: each has its own, inside network.nodes. Or a list of
-    that of IPv4 and that of IPv6."""
+    """The zone's own subnet within `network.nodes` if zones are routed, or a list of one IPv4 and one IPv6 subnet. Omit
+    it if the zones share a network."""
     registry_mirrors_of: Name | None = None
-    """The zone whose registry mirrors its nodes use, where it has none of its own."""
+    """Use the registry mirrors of this other zone. Cannot be combined with `registryMirrors`."""
     storage: Flag = False
-    """Whether it has a vote in the storage cluster's quorum, such as a Ceph monitor."""
+    """Whether the zone has a vote in the storage cluster's quorum, such as a Ceph monitor."""
     nodes: Data = Field(default_factory=dict)
-    """What each node in the zone has, where it does not say it itself: any key of a node."""
+    """Default values for any key of the zone's nodes. They override the role's, but not a node's own entry."""
     data: Data = Field(default_factory=dict)
-    """Values of your own for the templates of the zone's nodes."""
+    """Free-form values for the patch templates of the zone's nodes."""
 
     @property
     def networks(self) -> tuple[IPv4Network | IPv6Network, ...]:
-        """The subnets of its nodes, one for each family at most."""
+        """The zone's subnets, at most one per IP family."""
         return self.network_given or ()
 
     @property
     def network(self) -> IPv4Network | None:
-        """The subnet of IPv4."""
-        return next((each for each in self.networks if isinstance(each, IPv4Network)), None)
+        """The zone's IPv4 subnet."""
+        return next((subnet for subnet in self.networks if isinstance(subnet, IPv4Network)), None)

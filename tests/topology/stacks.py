@@ -1,4 +1,4 @@
-"""Stack files for the tests: whole ones from the folders beside this file, and small changes to them."""
+"""Load the stack file fixtures in valid/, warned/ and invalid/, optionally with small edits."""
 
 import copy
 from collections.abc import Callable
@@ -14,17 +14,17 @@ FOLDERS = ("valid", "warned", "invalid")
 
 
 def stack_files(folder: str) -> list[Path]:
-    """Return the stack files of one folder."""
+    """Return the stack files in one fixture directory."""
     return sorted((HERE / folder).glob("*.yaml"))
 
 
 def clusters() -> list[Path]:
-    """Return the stack files of the repo that have a cluster."""
+    """Return the repository's example stack files that define a cluster."""
     return [file for file in sorted(ROOT.glob("Pulumi.*.yaml")) if CLUSTER_KEY in read(file)["config"]]
 
 
 def read(file: Path) -> Any:
-    """Return the whole stack file as YAML reads it."""
+    """Parse a whole stack file."""
     return yaml.safe_load(file.read_text())
 
 
@@ -34,15 +34,15 @@ def cluster(file: Path) -> Any:
 
 
 def announced(file: Path) -> list[str]:
-    """Return the messages a stack file says it gives: its first lines, each behind ``# ``."""
+    """Return the messages that a fixture expects. They are its ``# `` comment lines."""
     lines = file.read_text().splitlines()
     return [line.removeprefix("# ") for line in lines if line.startswith("# ")]
 
 
 def valid(name: str = "proxmox", edit: Callable[[Any], object] | None = None) -> Any:
-    """Return a valid cluster, or a doubtful one, changed by ``edit``."""
-    found = (path for folder in ("valid", "warned") if (path := HERE / folder / f"{name}.yaml").exists())
-    raw = copy.deepcopy(cluster(next(found)))
+    """Return a cluster from valid/ or warned/, changed by ``edit``."""
+    paths = (path for folder in ("valid", "warned") if (path := HERE / folder / f"{name}.yaml").exists())
+    raw = copy.deepcopy(cluster(next(paths)))
     if edit:
         edit(raw)
     return raw

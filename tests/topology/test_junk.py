@@ -1,4 +1,4 @@
-"""Whatever stands in a stack file, the answer is a topology or faults: never a traceback of another kind."""
+"""Any stack file content yields a topology or a TopologyError, never another exception."""
 
 from typing import Any
 
@@ -25,75 +25,75 @@ BASES = st.sampled_from(["bare-metal", "every-key", "three-sites", "routed-sites
 EXAMPLES = settings(max_examples=250, deadline=None)
 
 
-def places(value: Any, at: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
-    """Return every place in a value."""
+def all_paths(value: Any, prefix: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
+    """Return every path in a value."""
     inner = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    return [at, *(place for key, each in inner for place in places(each, (*at, key)))]
+    return [prefix, *(path for key, child in inner for path in all_paths(child, (*prefix, key)))]
 
 
-def put(value: Any, at: tuple[Any, ...], junk: Any) -> Any:
-    """Put junk into a place, if it is still there."""
-    if not at:
+def put(value: Any, path: tuple[Any, ...], junk: Any) -> Any:
+    """Put junk at a path, if that path still exists."""
+    if not path:
         return junk
-    if isinstance(value, dict) or (isinstance(value, list) and isinstance(at[0], int) and at[0] < len(value)):
-        value[at[0]] = put(value[at[0]] if at[0] in value or isinstance(value, list) else {}, at[1:], junk)
+    if isinstance(value, dict) or (isinstance(value, list) and isinstance(path[0], int) and path[0] < len(value)):
+        value[path[0]] = put(value[path[0]] if path[0] in value or isinstance(value, list) else {}, path[1:], junk)
     return value
 
 
-def answer(raw: Any) -> None:
-    """Load, and check the form of what comes back."""
+def check_load(raw: Any) -> None:
+    """Load a raw cluster, and check that the result or the error is well formed."""
     try:
         assert isinstance(load(raw), Topology)
     except TopologyError as error:
         assert error.findings
         assert len(set(error.findings)) == len(error.findings)
-        for fault in error.findings:
-            line = str(fault)
-            assert line.isprintable() and line.encode() and fault.place.path and fault.message and fault.cure
+        for finding in error.findings:
+            line = str(finding)
+            assert line.isprintable() and line.encode() and finding.place.path and finding.message and finding.cure
             assert not any(word in line for word in ("pydantic", "Input should", "Value error", "validation error"))
 
 
 @EXAMPLES
 @given(JUNK)
-def test_junk_gives_faults(raw: Any) -> None:
-    answer(raw)
+def test_junk_input_never_crashes(raw: Any) -> None:
+    check_load(raw)
 
 
 @EXAMPLES
 @given(st.data(), BASES)
-def test_junk_in_any_places_of_a_valid_stack_gives_faults_or_a_topology(data: st.DataObject, base: str) -> None:
+def test_junk_values_in_valid_stack_never_crash(data: st.DataObject, base: str) -> None:
     raw = valid(base)
-    for place in data.draw(st.lists(st.sampled_from(places(raw)), min_size=1, max_size=6)):
-        raw = put(raw, place, data.draw(JUNK))
-    answer(raw)
+    for path in data.draw(st.lists(st.sampled_from(all_paths(raw)), min_size=1, max_size=6)):
+        raw = put(raw, path, data.draw(JUNK))
+    check_load(raw)
 
 
 @EXAMPLES
 @given(st.data(), BASES, st.text(max_size=10), JUNK)
-def test_junk_under_new_keys_gives_faults(data: st.DataObject, base: str, key: str, junk: Any) -> None:
+def test_junk_under_unknown_keys_never_crashes(data: st.DataObject, base: str, key: str, junk: Any) -> None:
     raw = valid(base)
-    answer(put(raw, (*data.draw(st.sampled_from(places(raw))), key), junk))
+    check_load(put(raw, (*data.draw(st.sampled_from(all_paths(raw))), key), junk))
 
 
-def test_keys_that_are_no_text_give_faults() -> None:
+def test_non_string_keys_never_crash() -> None:
     for key in (1, 1.5, None, True, ("a", 1)):
-        for place in ((), ("network",), ("images",), ("nodes", 0), ("platform",)):
-            answer(put(valid("every-key"), (*place, key), {"x": 1}))
+        for path in ((), ("network",), ("images",), ("nodes", 0), ("platform",)):
+            check_load(put(valid("every-key"), (*path, key), {"x": 1}))
 
 
-def test_text_that_cannot_be_printed_is_told_all_the_same() -> None:
+def test_unprintable_text_yields_printable_errors() -> None:
     for text in ("\ud800", "a\nb", "\u2028", "\x1b[31m", "x" * 5000, "-----BEGIN PRIVATE KEY-----"):
-        answer({**valid(), "name": text})
-        answer({**valid(), text: 1})
+        check_load({**valid(), "name": text})
+        check_load({**valid(), text: 1})
 
 
-def test_numbers_that_cannot_be_written_are_told_all_the_same() -> None:
-    for place in (("name",), ("rollout", "timeout"), ("network", "vip"), ("nodes", 0, "vmId")):
-        answer(put(valid("every-key"), place, 10**5000))
+def test_huge_integers_yield_printable_errors() -> None:
+    for path in (("name",), ("rollout", "timeout"), ("network", "vip"), ("nodes", 0, "vmId")):
+        check_load(put(valid("every-key"), path, 10**5000))
 
 
-def test_a_key_that_is_called_as_a_key_in_an_error_is_a_key() -> None:
+def test_key_named_like_pydantic_key_marker_is_reported() -> None:
     for raw in ({"[key]": 1}, {"network": {"[key]": 1}}):
         with pytest.raises(TopologyError) as caught:
             load(raw)
-        assert any(written(fault.place.path).endswith('"[key]"') for fault in caught.value.findings)
+        assert any(written(finding.place.path).endswith('"[key]"') for finding in caught.value.findings)

@@ -1,4 +1,4 @@
-"""The order in which a kubeadm cluster is taken over, and what a stop on the way leaves."""
+"""The join order of a kubeadm migration, and the effect of pausing it with upTo."""
 
 import pytest
 
@@ -10,7 +10,7 @@ def names(nodes: object) -> list[str]:
     return [node.name for node in nodes]  # type: ignore[attr-defined]
 
 
-def test_the_last_control_plane_of_kubeadm_is_replaced_after_the_workers() -> None:
+def test_last_kubeadm_control_plane_is_replaced_after_workers() -> None:
     topology = load(valid("kubeadm"))
     assert topology.move
     assert names(topology.move.order) == ["cp-1", "cp-2", "worker-1", "cp-3"]
@@ -26,14 +26,14 @@ def test_the_last_control_plane_of_kubeadm_is_replaced_after_the_workers() -> No
         ("cp-3", ["cp-1", "cp-2", "cp-3", "worker-1"], []),
     ],
 )
-def test_nodes_that_join_later_are_no_part_of_the_cluster_yet(up_to: str, nodes: list[str], left: list[str]) -> None:
+def test_nodes_after_up_to_are_excluded(up_to: str, nodes: list[str], left: list[str]) -> None:
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(upTo=up_to)))
     assert names(topology.nodes) == nodes
     assert topology.move and names(topology.move.left) == left
-    assert not topology.allow_scheduling_on_control_planes, "the workers that join later count"
+    assert not topology.allow_scheduling_on_control_planes, "workers that join later still count as workers"
 
 
-def test_a_new_node_that_replaces_nobody_joins_in_its_place() -> None:
+def test_nodes_without_replaces_join_in_file_order() -> None:
     def one_master(raw: dict[str, list[dict[str, str]]]) -> None:
         raw["kubeadm"]["nodes"] = [raw["kubeadm"]["nodes"][0]]  # type: ignore[call-overload]
         for node in raw["nodes"][1:]:
@@ -41,4 +41,4 @@ def test_a_new_node_that_replaces_nobody_joins_in_its_place() -> None:
 
     topology = load(valid("kubeadm", one_master))
     assert topology.move
-    assert names(topology.move.order) == ["cp-2", "cp-3", "worker-1", "cp-1"], "the only master goes last"
+    assert names(topology.move.order) == ["cp-2", "cp-3", "worker-1", "cp-1"], "the only master is replaced last"

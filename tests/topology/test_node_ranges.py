@@ -1,4 +1,4 @@
-"""Nodes in short and in full, each place still told by the line that it has in the file."""
+"""Node ranges, zone and role defaults, and mapping expanded values back to the stack file."""
 
 from copy import deepcopy
 from typing import Any
@@ -14,7 +14,7 @@ from tests.topology.stacks import ROOT, cluster
 FILE = ROOT / "tests/topology/valid/roles-and-ranges.yaml"
 
 
-def test_a_range_is_machines_one_after_the_other_and_one_of_them_can_differ() -> None:
+def test_range_expands_and_one_node_can_override_it() -> None:
     topology = load(cluster(FILE))
     assert len(topology.workers) == 41
     names = [node.name for node in topology.workers]
@@ -25,7 +25,7 @@ def test_a_range_is_machines_one_after_the_other_and_one_of_them_can_differ() ->
     assert topology.place_of(last) == ("nodes", 3)
 
 
-def test_addresses_of_other_links_count_up_too_but_for_those_that_all_machines_have() -> None:
+def test_range_increments_link_addresses_except_dummy_links() -> None:
     links: dict[str, dict[str, Any]] = {
         "eth1": {"addresses": ["10.20.0.9/24"], "vlans": [{"id": 30, "addresses": ["fd00:3::9/64"]}]},
         "dummy0": {"dummy": True, "addresses": ["169.254.20.10/32"]},
@@ -40,12 +40,12 @@ def test_addresses_of_other_links_count_up_too_but_for_those_that_all_machines_h
     }
 
 
-def test_a_node_is_what_it_says_then_what_its_zone_says_then_its_role() -> None:
+def test_node_overrides_zone_and_zone_overrides_role() -> None:
     gpu = load(cluster(FILE)).node("gpu-09")
     assert (gpu.image, gpu.cores, gpu.memory, gpu.host) == ("gpu", 16, 32768, "pve2")  # type: ignore[attr-defined]
 
 
-def test_a_role_of_ones_own_gives_labels_and_taints() -> None:
+def test_custom_role_sets_labels_and_taints() -> None:
     plan = make_plan(cluster(FILE), patches=ROOT / "patches")
     texts = {node.name: "\n".join(patch.text for patch in plan.patches[node.name]) for node in plan.topology.nodes}
     assert 'nodeLabels: {"example.net/gpu": "a100"}' in texts["gpu-09"]
@@ -66,18 +66,18 @@ def test_a_role_of_ones_own_gives_labels_and_taints() -> None:
         (("network", "vip"), ("network", "vip")),
     ],
 )
-def test_every_value_is_found_again_in_the_file(place: tuple[Any, ...], in_file: tuple[Any, ...]) -> None:
+def test_expanded_paths_map_back_to_the_file(place: tuple[Any, ...], in_file: tuple[Any, ...]) -> None:
     assert in_full(cluster(FILE)).in_file(place) == in_file
 
 
-def test_the_lab_has_a_machine_for_each(tmp_path: Any) -> None:
+def test_simulator_reads_expanded_nodes(tmp_path: Any) -> None:
     (tmp_path / "Pulumi.demo.yaml").write_text(FILE.read_text())
     stack = read("demo", tmp_path)
     assert len(stack.nodes) == 45 and stack.control_planes == ["10.0.0.101", "10.0.0.102", "10.0.0.103"]
 
 
 @pytest.mark.parametrize("raw", [None, [], {}, {"nodes": None}, {"nodes": [None, 3, "x", {"name": [1]}]}])
-def test_what_is_no_list_of_nodes_is_left_to_who_refuses_it(raw: Any) -> None:
+def test_invalid_node_list_passes_through_unchanged(raw: Any) -> None:
     result = in_full(deepcopy(raw))
     assert (result.cluster, result.faults) == (raw, ())
 

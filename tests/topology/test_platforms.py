@@ -1,4 +1,4 @@
-"""A platform is one module and one line in the table: nothing else knows the platforms by name."""
+"""A platform is one package and one table entry. No other code refers to a platform by name."""
 
 from collections.abc import Iterator
 from typing import ClassVar, Literal
@@ -19,32 +19,32 @@ from tests.topology.stacks import ROOT, valid
 
 
 class CloudSettings(Platform):
-    """A made-up platform."""
+    """A fake platform."""
 
     image_platform: ClassVar[str] = "openstack"
 
     kind: Literal["cloud"]
-    """The made-up platform."""
+    """Selects the fake platform."""
     region: Text
-    """Where it is."""
+    """The region."""
 
 
 class CloudNode(Node):
-    """A node of it."""
+    """A node on the fake platform."""
 
     flavor: Text
-    """Its size."""
+    """The node's size."""
 
 
-def flavors_are_large(topology: Topology) -> Iterator[Finding]:
+def check_flavor(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.nodes):
         if isinstance(node, CloudNode) and node.flavor == "tiny":
-            yield Finding.at(("nodes", index, "flavor"), node.flavor, "is too small", "take a larger one")
+            yield Finding.at(("nodes", index, "flavor"), node.flavor, "is too small", "use a larger one")
 
 
 @pytest.fixture
 def cloud(monkeypatch: pytest.MonkeyPatch) -> None:
-    platform = PlatformKind("cloud", CloudSettings, CloudNode, "cloud", (Rule(flavors_are_large),))
+    platform = PlatformKind("cloud", CloudSettings, CloudNode, "cloud", (Rule(check_flavor),))
     monkeypatch.setitem(PLATFORMS, "cloud", platform)
 
 
@@ -60,7 +60,7 @@ def raw(flavor: str) -> dict[str, object]:
 
 
 @pytest.mark.usefixtures("cloud")
-def test_a_new_platform_loads_with_its_own_classes() -> None:
+def test_new_platform_loads_with_its_own_classes() -> None:
     topology = load(raw("large"))
     assert isinstance(topology.platform, CloudSettings) and isinstance(topology.nodes[0], CloudNode)
     assert topology.platform.image_platform == "openstack"
@@ -68,37 +68,37 @@ def test_a_new_platform_loads_with_its_own_classes() -> None:
 
 
 @pytest.mark.usefixtures("cloud")
-def test_a_new_platform_has_its_own_rules_and_keys() -> None:
-    with pytest.raises(TopologyError, match=r"^nodes\[0\]\.flavor: tiny is too small; take a larger one$"):
+def test_new_platform_applies_its_own_rules_and_keys() -> None:
+    with pytest.raises(TopologyError, match=r"^nodes\[0\]\.flavor: tiny is too small; use a larger one$"):
         load(raw("tiny"))
     other = raw("large")
     other["platform"] = {"kind": "cloud", "region": "north", "datastore": "local-lvm"}
-    with pytest.raises(TopologyError, match=r"^platform\.datastore: is not a key here"):
+    with pytest.raises(TopologyError, match=r"^platform\.datastore: unknown key"):
         load(other)
 
 
-def test_no_module_outside_the_table_names_a_platform() -> None:
+def test_shared_code_uses_no_platform_classes() -> None:
     names = [name for platform in PLATFORMS.values() for name in (platform.settings.__name__, platform.node.__name__)]
-    for room in ("talos_stacks/topology", "talos_stacks/machineconfig", "components", "talos_stacks/cli"):
-        for file in sorted((ROOT / room).rglob("*.py")):
-            own = (
+    for package in ("talos_stacks/topology", "talos_stacks/machineconfig", "components", "talos_stacks/cli"):
+        for file in sorted((ROOT / package).rglob("*.py")):
+            is_platform_code = (
                 "platforms" in file.parts or "nodes" in file.parts or file == ROOT / "talos_stacks/topology/exports.py"
             )
-            assert own or not any(name in file.read_text() for name in names), file
+            assert is_platform_code or not any(name in file.read_text() for name in names), file
 
 
-def test_every_platform_of_the_stack_file_can_be_built() -> None:
+def test_every_platform_has_components() -> None:
     assert set(PLATFORMS) == set(COMPONENTS)
 
 
-def test_every_platform_has_the_same_files_and_the_same_names_in_them() -> None:
+def test_platform_packages_share_one_layout() -> None:
     for kind, module in COMPONENTS.items():
         folder = ROOT / "talos_stacks/topology/platforms" / kind.replace("-", "_")
         files = {file.name for file in folder.glob("*.py")}
         assert files == {"__init__.py", "node.py", "rules.py", "settings.py"}, folder
         assert PLATFORMS[kind].settings.__module__ == f"talos_stacks.topology.platforms.{folder.name}.settings"
         assert PLATFORMS[kind].node.__module__ == f"talos_stacks.topology.platforms.{folder.name}.node"
-        made = module()
-        assert issubclass(made.Platform, pulumi.ComponentResource), kind  # type: ignore[arg-type]
-        assert issubclass(made.Node, NodeComponent), kind  # type: ignore[arg-type]
-        assert callable(made.environment), kind
+        loaded = module()
+        assert issubclass(loaded.Platform, pulumi.ComponentResource), kind  # type: ignore[arg-type]
+        assert issubclass(loaded.Node, NodeComponent), kind  # type: ignore[arg-type]
+        assert callable(loaded.environment), kind

@@ -1,4 +1,4 @@
-"""The JSON schema of the stack file is current, takes what loads and refuses unknown keys."""
+"""The stack file's JSON schema is up to date, accepts valid stacks and rejects invalid keys and values."""
 
 import json
 from pathlib import Path
@@ -19,37 +19,36 @@ def validator() -> Draft7Validator:
     return Draft7Validator(stack_schema())
 
 
-def test_the_published_schema_is_current() -> None:
+def test_published_schema_is_up_to_date() -> None:
     published = json.loads((ROOT / "docs" / "stack.schema.json").read_text())
     assert published == stack_schema(), "run make schema"
 
 
 @pytest.mark.parametrize("file", [*STACKS, *stack_files("valid"), *stack_files("warned")], ids=lambda file: file.stem)
-def test_the_schema_takes_every_stack_that_loads(validator: Draft7Validator, file: Path) -> None:
+def test_schema_accepts_every_valid_stack(validator: Draft7Validator, file: Path) -> None:
     assert [error.message for error in validator.iter_errors(read(file))] == []
 
 
 @pytest.mark.parametrize(
     "name", ["unknown-key", "talos-endpoints", "missing-key", "unknown-role", "unquoted-version", "unknown-platform"]
 )
-def test_the_schema_refuses_what_is_wrong_by_itself(validator: Draft7Validator, name: str) -> None:
+def test_schema_rejects_invalid_keys_and_values(validator: Draft7Validator, name: str) -> None:
     file = next(file for file in stack_files("invalid") if file.stem == name)
     assert not validator.is_valid(read(file))
 
 
-def test_the_schema_knows_the_keys_of_each_platform(validator: Draft7Validator) -> None:
+def test_schema_rejects_keys_of_other_platforms(validator: Draft7Validator) -> None:
     for kind, other in (("bare-metal", "cores"), ("proxmox", "installDisk")):
         raw = valid(kind)
         raw["nodes"][0][other] = 4
         assert not validator.is_valid({"config": {CLUSTER_KEY: raw}})
 
 
-def test_every_key_is_described() -> None:
+def test_every_key_has_its_own_description() -> None:
     definitions = stack_schema()["$defs"]
     for name, model in definitions.items():
         for key, value in {} if name == "cluster" else model.get("properties", {}).items():
-            refers_to = definitions.get(value.get("$ref", "").removeprefix("#/$defs/"), {})
-            assert value.get("description") or refers_to.get("description"), f"{name}.{key}"
+            assert value.get("description", "").endswith("."), f"{name}.{key}"
 
 
 def test_every_platform_is_in_the_schema() -> None:
@@ -57,6 +56,6 @@ def test_every_platform_is_in_the_schema() -> None:
     assert all("platform" in stack_schema()["$defs"][kind]["properties"] for kind in PLATFORMS)
 
 
-def test_stack_files_name_the_schema() -> None:
+def test_example_stacks_reference_the_schema() -> None:
     for file in STACKS:
         assert file.read_text().startswith("# yaml-language-server: $schema=docs/stack.schema.json\n")

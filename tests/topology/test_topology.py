@@ -1,4 +1,4 @@
-"""What a loaded topology knows."""
+"""The derived values of a loaded topology."""
 
 from collections.abc import Callable
 from ipaddress import IPv4Address
@@ -21,7 +21,7 @@ from talos_stacks.topology import (
 from tests.topology.stacks import ROOT, cluster, valid
 
 
-def test_the_endpoint_is_the_vip_and_talosconfig_has_the_control_planes_own_addresses() -> None:
+def test_endpoint_uses_vip_and_talosconfig_uses_node_addresses() -> None:
     lab = load(cluster(ROOT / "Pulumi.lab.yaml"))
     assert str(lab.endpoint) == "https://127.0.10.5:6443"
     assert [str(address) for address in lab.talosconfig_endpoints] == ["127.0.10.11", "127.0.10.12", "127.0.10.13"]
@@ -29,14 +29,14 @@ def test_the_endpoint_is_the_vip_and_talosconfig_has_the_control_planes_own_addr
     assert lab.network.vip not in lab.talosconfig_endpoints
 
 
-def test_a_single_control_plane_is_its_own_endpoint_and_takes_pods() -> None:
+def test_single_control_plane_is_the_endpoint_and_schedulable() -> None:
     single = load(valid("single-node"))
     assert single.endpoint.url == "https://192.168.1.121:6443"
     assert single.allow_scheduling_on_control_planes
     assert not load(valid()).allow_scheduling_on_control_planes
 
 
-def test_an_endpoint_on_ipv6_has_brackets() -> None:
+def test_ipv6_endpoint_has_brackets() -> None:
     topology = load(valid(edit=lambda raw: raw.update(endpoint="https://[fd10::5]:6443")))
     assert (topology.endpoint.host, topology.endpoint.port) == ("fd10::5", 6443)
     assert topology.endpoint.url == "https://[fd10::5]:6443"
@@ -66,20 +66,20 @@ _SETTINGS: dict[str, Callable[[Any], object]] = {
         ("network.registryMirrors.docker.0", "https://docker.example.net/"),
     ],
 )
-def test_what_others_compare_as_text_stays_as_it_is_written(place: str, text: str) -> None:
+def test_urls_and_hosts_are_not_normalized(place: str, text: str) -> None:
     raw: Any = valid()
     raw["apiServer"] = {"certSANs": ["a.b"], "oidc": {"clientId": "kubernetes", "issuer": "https://a"}}
     raw["network"] |= {"timeServers": ["a.b"], "registryMirrors": {"docker": ["https://a"]}}
     raw["network"]["proxy"] = {"https": "http://a:1"}
-    *above, last = place.split(".")
-    at = raw
-    for key in above:
-        at = at[key]
-    at[0 if isinstance(at, list) else last] = text
+    *parents, last = place.split(".")
+    parent = raw
+    for key in parents:
+        parent = parent[key]
+    parent[0 if isinstance(parent, list) else last] = text
     assert _SETTINGS[place](load(raw)) == text
 
 
-def test_the_endpoint_is_named_in_the_configuration_as_it_is_written() -> None:
+def test_endpoint_url_is_kept_verbatim() -> None:
     endpoint = load(valid(edit=lambda raw: raw.update(endpoint="https://K8S.Example.net:6443/"))).endpoint
     assert (endpoint.url, endpoint.host, endpoint.port) == (
         "https://K8S.Example.net:6443/",
@@ -88,12 +88,12 @@ def test_the_endpoint_is_named_in_the_configuration_as_it_is_written() -> None:
     )
 
 
-def test_kube_proxy_goes_with_the_cni() -> None:
+def test_kube_proxy_default_follows_the_cni() -> None:
     assert load(valid()).network.kube_proxy
     assert not load(valid("cilium")).network.kube_proxy
 
 
-def test_versions_are_compared_as_versions() -> None:
+def test_versions_compare_numerically() -> None:
     versions = load(valid()).versions
     assert versions.talos == Version(1, 13, 9) and str(versions.talos) == "v1.13.9"
     assert versions.talos.contract == versions.contract == Contract(1, 13) and str(versions.contract) == "v1.13"
@@ -108,7 +108,7 @@ def test_images_have_sorted_extensions_and_a_default() -> None:
     assert topology.image_of(topology.nodes[0]).extensions == ()
 
 
-def test_the_homelab_has_what_its_nodes_need() -> None:
+def test_homelab_example_resolves_node_defaults() -> None:
     homelab = load(cluster(ROOT / "Pulumi.homelab.yaml"))
     gpu = homelab.node("talos-gpu-01")
     platform = homelab.platform
@@ -126,7 +126,7 @@ def test_the_homelab_has_what_its_nodes_need() -> None:
     assert homelab.warnings == ()
 
 
-def test_a_node_can_differ_from_its_platform() -> None:
+def test_node_overrides_platform_defaults() -> None:
     topology = load(valid("every-key"))
     node, platform = topology.nodes[1], topology.platform
     assert isinstance(node, ProxmoxNode) and isinstance(platform, ProxmoxSettings)
@@ -134,7 +134,7 @@ def test_a_node_can_differ_from_its_platform() -> None:
     assert [device.device for device in node.pci] == ["hostpci1", "hostpci0"]
 
 
-def test_an_install_disk_is_named_a_path_or_a_selector() -> None:
+def test_install_disk_accepts_name_path_or_selector() -> None:
     def disk(value: object) -> object:
         disks = {"system": {"busPath": "/pci0000:00/1"}}
         topology = load(valid("bare-metal", lambda raw: raw["nodes"][0].update(installDisk=value, disks=disks)))
@@ -147,13 +147,13 @@ def test_an_install_disk_is_named_a_path_or_a_selector() -> None:
     assert disk({"wwid": "naa.50025", "type": "ssd"}) == {"wwid": "naa.50025", "type": "ssd"}
 
 
-def test_three_sites_keep_their_zones() -> None:
+def test_three_site_stack_loads_nodes_and_zone_data() -> None:
     topology = load(valid("three-sites"))
     assert len(topology.nodes) == 13 and len(topology.controlplanes) == 3
     assert topology.zones["dc2"].data == {"registry": "registry.dc2.example.net"}
 
 
-def test_a_topology_and_what_it_derives_cannot_be_set() -> None:
+def test_topology_is_immutable() -> None:
     topology = load(valid())
     with pytest.raises(ValidationError):
         topology.name = "other"
@@ -164,33 +164,71 @@ def test_a_topology_and_what_it_derives_cannot_be_set() -> None:
             setattr(topology, derived, ())
 
 
-def test_an_unknown_node_is_a_key_error() -> None:
+def test_unknown_node_raises_key_error() -> None:
     with pytest.raises(KeyError):
         load(valid()).node("nobody")
 
 
-def test_loading_leaves_the_raw_value_alone() -> None:
-    raw = cluster(ROOT / "tests/topology/invalid/ten-faults.yaml")
+def test_load_does_not_modify_its_input() -> None:
+    raw = cluster(ROOT / "tests/topology/invalid/ten-errors.yaml")
     with pytest.raises(TopologyError):
         load(raw)
-    assert raw == cluster(ROOT / "tests/topology/invalid/ten-faults.yaml")
+    assert raw == cluster(ROOT / "tests/topology/invalid/ten-errors.yaml")
 
 
-def test_a_single_faulty_entry_of_a_list_keeps_the_places_of_the_others() -> None:
+def test_invalid_list_entry_does_not_shift_other_indexes() -> None:
     def edit(raw: dict[str, list[object]]) -> None:
         raw["nodes"].insert(0, "not a node")
         raw["nodes"].append({**valid()["nodes"][1], "name": "worker-02"})
 
     with pytest.raises(TopologyError) as caught:
         load(valid(edit=edit))
-    assert [written(fault.place.path) for fault in caught.value.findings] == [
+    assert [written(finding.place.path) for finding in caught.value.findings] == [
         "nodes[0]",
         "nodes[3].address",
         "nodes[3].vmId",
     ]
 
 
-def test_models_are_topologies() -> None:
+@pytest.mark.parametrize("key", ["gateway", "vip"])
+def test_invalid_address_does_not_collide_with_its_placeholder(key: str) -> None:
+    raw = valid()
+    raw["network"] = {"nodes": "192.0.2.0/24", "gateway": "192.0.2.2", key: "192.0.2.1"}
+    raw["nodes"][0]["address"] = "192.0.2.121"
+    raw["nodes"][1]["address"] = "192.0.2.300"
+    with pytest.raises(TopologyError) as caught:
+        load(raw)
+    assert [written(finding.place.path) for finding in caught.value.findings] == ["nodes[1].address"]
+
+
+def test_invalid_address_does_not_collide_with_a_later_node() -> None:
+    raw = valid()
+    raw["network"] = {"nodes": "192.0.2.0/24", "gateway": "192.0.2.2"}
+    raw["nodes"][0]["address"] = "192.0.2.300"
+    raw["nodes"][1] |= {"address": "192.0.2.1", "vmId": 101}
+    with pytest.raises(TopologyError) as caught:
+        load(raw)
+    assert [written(finding.place.path) for finding in caught.value.findings] == ["nodes[0].address"]
+
+
+def test_unknown_role_suggests_the_nearest_and_keeps_the_value() -> None:
+    with pytest.raises(TopologyError) as caught:
+        load(valid(edit=lambda raw: raw["nodes"][1].update(role="wroker")))
+    (finding,) = caught.value.findings
+    assert finding.value == "wroker"
+    assert str(finding) == (
+        'nodes[1].role: unknown role "wroker"; did you mean "worker"? Valid roles: controlplane, system, worker'
+    )
+
+
+def test_excessive_count_names_the_limit() -> None:
+    with pytest.raises(
+        TopologyError, match=r"count: 1000000 is not a valid node count; use an integer from 1 to 10000$"
+    ):
+        load(valid(edit=lambda raw: raw["nodes"][1].update(count=1_000_000)))
+
+
+def test_platform_specific_model_is_a_topology() -> None:
     assert isinstance(load(valid("bare-metal")), Topology)
 
 
@@ -198,7 +236,7 @@ def routed(edit: Callable[[Any], object] | None = None) -> Topology:
     return load(valid("routed-sites", edit))
 
 
-def test_a_zone_says_what_differs_and_the_network_says_the_rest() -> None:
+def test_zone_settings_fall_back_to_network() -> None:
     sites = routed()
     one, other = (sites.site_of(sites.node(name)) for name in ("cp-01", "cp-02"))
     assert [str(site.gateway) for site in (one, other)] == ["10.1.0.1", "10.2.0.1"]
@@ -208,13 +246,13 @@ def test_a_zone_says_what_differs_and_the_network_says_the_rest() -> None:
     assert sites.with_prefix(sites.node("cp-03").address) == "10.3.0.11/24"
 
 
-def test_a_cluster_without_zones_has_one_site_and_claims_nothing() -> None:
+def test_cluster_without_zones_has_no_loss_analysis() -> None:
     plain = load(valid())
     assert plain.site_of(plain.nodes[0]) == plain.network
     assert (plain.losses, plain.storage_losses) == ((), ())
 
 
-def test_each_zone_knows_what_its_loss_leaves() -> None:
+def test_zone_loss_reports_remaining_votes() -> None:
     sites = routed()
     assert [(loss.zone, loss.left, loss.majority, loss.survives) for loss in sites.losses] == [
         ("dc1", 2, 2, True),
@@ -225,7 +263,7 @@ def test_each_zone_knows_what_its_loss_leaves() -> None:
     assert [node.name for node in sites.nodes_in("dc1")] == ["cp-01", "worker-01"]
 
 
-def test_one_zone_claims_nothing() -> None:
+def test_single_zone_has_no_loss_analysis() -> None:
     def edit(raw: Any) -> None:
         raw["zones"] = {"rack": {"storage": True}}
         for node in raw["nodes"]:
@@ -234,7 +272,7 @@ def test_one_zone_claims_nothing() -> None:
     assert load(valid(edit=edit)).losses == ()
 
 
-def test_a_link_names_the_interface_and_a_node_may_have_one_of_its_own() -> None:
+def test_node_link_overrides_platform_link() -> None:
     sites = routed()
     assert [sites.interface_of(sites.node(name)) for name in ("cp-01", "cp-03")] == ["bond0", "eno1"]
     link = sites.link_of(sites.node("worker-01"))
@@ -251,7 +289,7 @@ def test_only_workers_have_local_volumes() -> None:
     assert sites.platform.volumes_of(sites.node("cp-01")) == {}
 
 
-def test_a_zone_uses_the_mirrors_of_the_zone_that_it_names() -> None:
+def test_zone_can_use_mirrors_of_another_zone() -> None:
     def edit(raw: Any) -> None:
         raw["network"]["registryMirrors"] = {"ghcr.io": ["https://ghcr.example.net"]}
         raw["zones"]["dc1"]["registryMirrors"] = {"docker.io": ["https://docker.example.net/v2/hub"]}
@@ -267,7 +305,7 @@ def test_a_zone_uses_the_mirrors_of_the_zone_that_it_names() -> None:
     assert topology.site_of(last).registries_with_paths == {"docker.io"}
 
 
-def test_vms_of_all_hosts_take_the_image_from_a_datastore_that_the_hosts_share() -> None:
+def test_shared_datastore_needs_one_image_download() -> None:
     def hosts(**platform: object) -> list[str]:
         topology = load(valid("every-key", lambda raw: raw["platform"].update(platform)))
         assert isinstance(topology.platform, ProxmoxSettings)
@@ -277,6 +315,6 @@ def test_vms_of_all_hosts_take_the_image_from_a_datastore_that_the_hosts_share()
     assert hosts(imageDatastore="nfs", sharedDatastores=["nfs"]) == ["pve", "pve"]
 
 
-def test_an_image_may_be_for_other_processors_than_the_rest() -> None:
+def test_image_can_override_the_architecture() -> None:
     mixed = load(valid("mixed-architectures"))
     assert [mixed.architecture_of(node) for node in mixed.nodes] == ["amd64", "arm64"]

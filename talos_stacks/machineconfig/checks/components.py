@@ -111,7 +111,8 @@ def check_registration_taints(final: Final) -> Iterator[Finding]:
         key, _, effect = taint.rpartition(":")
         taints.append((_TAINTS, key.partition("=")[0], effect))
     for index, entry in enumerate(final.find(*_SETTINGS, "registerWithTaints") or ()):
-        path, fields = (*_SETTINGS, "registerWithTaints", index), entry if isinstance(entry, dict) else {"key": entry}
+        path: Path = (*_SETTINGS, "registerWithTaints", index)
+        fields = entry if isinstance(entry, dict) else {"key": entry}
         taints.append((path, str(fields.get("key") or ""), str(fields.get("effect") or "")))
     for path, key, effect in taints:
         if problem := key_problem(key):

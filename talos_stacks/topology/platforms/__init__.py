@@ -1,4 +1,4 @@
-"""The platforms a cluster can run on. A new one is a module here and a line in this table."""
+"""The supported platforms. To add one, create a package here and list it in ``PLATFORMS``."""
 
 from talos_stacks.topology.platforms import bare_metal, openstack, proxmox, scaleway
 from talos_stacks.topology.platforms.base import PlatformKind

@@ -1,4 +1,4 @@
-"""The shape of a platform: its settings, its node, its rules. A module beside this one has all three."""
+"""The description that each platform package provides: its settings class, node class and rules."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -11,19 +11,19 @@ from talos_stacks.topology.topology import Topology
 
 @dataclass(frozen=True)
 class PlatformKind:
-    """What `topology.platforms.PLATFORMS` lists."""
+    """An entry of ``PLATFORMS``."""
 
     kind: str
     settings: type[Platform]
     node: type[Node]
     mode: Literal["metal", "cloud"]
-    """How Talos validates: metal where it installs itself on a disk, cloud where its image is the disk."""
+    """The Talos validation mode: metal if Talos installs itself to a disk, cloud if the image is the disk."""
     rules: tuple[Rule[Topology], ...] = ()
     secrets: tuple[str, ...] = ()
-    """The keys of the stack's encrypted configuration that the platform needs."""
+    """The stack secrets that the platform needs."""
     cluster_secrets: tuple[str, ...] = ()
-    """Those that programs in the cluster have for its API, where the stack has such programs."""
+    """The stack secrets with which in-cluster add-ons call the platform's API, if the stack has such add-ons."""
     claims: Callable[[Topology], Mapping[str, Sequence[str]]] = lambda _: {}
-    """What no two stacks can have both, by the path in the stack file, besides names and addresses."""
+    """Returns the resources that two stacks cannot share, besides names and addresses, by stack file path."""
     user_data: int | None = None
-    """Bytes of base64 that it takes as user data; None where a machine gets its configuration over its own API."""
+    """The user data limit in base64 bytes, or None if nodes get their config through the Talos API."""

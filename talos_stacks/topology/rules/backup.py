@@ -1,4 +1,4 @@
-"""Where snapshots of etcd are kept."""
+"""Validation rules for the etcd backup location."""
 
 from collections.abc import Iterator
 
@@ -6,12 +6,12 @@ from talos_stacks.findings import Finding
 from talos_stacks.topology.topology import Topology
 
 
-def buckets_have_their_settings(topology: Topology) -> Iterator[Finding]:
-    """The endpoint and the region of a bucket are of no use to a folder."""
+def check_bucket_settings(topology: Topology) -> Iterator[Finding]:
+    """Reject an S3 endpoint or region when snapshots are stored in a directory."""
     backup = topology.backup
     if backup is None or backup.to.startswith("s3://"):
         return
     for key, value in (("endpoint", backup.endpoint), ("region", backup.region)):
         if value is not None:
-            cure = "leave it out, or write backup.to as s3://bucket/prefix"
-            yield Finding.at(("backup", key), value, "is that of a bucket, and backup.to is a folder", cure)
+            cure = "remove it, or set backup.to to s3://bucket/prefix"
+            yield Finding.at(("backup", key), value, "applies only to a bucket, but backup.to is a directory", cure)

@@ -1,4 +1,4 @@
-"""Families of IP: who has which, in which order, and where there is no IPv6 to be had."""
+"""Validation rules for IP families: which ones nodes have, in which order, and where IPv6 is unsupported."""
 
 from collections.abc import Iterable, Iterator
 
@@ -9,75 +9,72 @@ from talos_stacks.topology.types import AnyAddress, AnyNetwork
 from talos_stacks.versions import Contract
 
 _VIP_DOCUMENTS = Contract(1, 12)
-"""From this Talos on a VIP can have a document of its own; an interface has a place for one."""
+"""The first Talos version with VIP documents. Before it, an interface can have only one VIP."""
 
 
-def nodes_begin_with_one_family(topology: Topology) -> Iterator[Finding]:
-    """All machines are reached over one family: kube-apiserver wants its own address to be of the services' first."""
+def check_primary_family(topology: Topology) -> Iterator[Finding]:
+    """Require one primary IP family, because kube-apiserver's address must match the first service subnet's family."""
     first = (topology.kubeadm or topology).nodes[0]
     for index, node in enumerate(topology.nodes):
         if node.address.version != first.address.version:
             message = (
-                f"is IPv{node.address.version}, and the first address of {first.name} is IPv{first.address.version}"
+                f"is IPv{node.address.version}, but the first address of {first.name} is IPv{first.address.version}"
             )
-            cure = f"write one of IPv{first.address.version} before it"
+            cure = f"list an IPv{first.address.version} address first"
             yield Finding.at(("nodes", index, "address"), node.address, message, cure)
 
 
-def the_first_vip_is_of_the_first_family(topology: Topology) -> Iterator[Finding]:
-    """Where no endpoint is given, it is the first VIP."""
+def check_vip_family(topology: Topology) -> Iterator[Finding]:
+    """Require the first VIP to have the primary IP family, because it is the default endpoint."""
     vip, family = topology.network.vip, topology.family
     if vip is not None and vip.version != family:
-        message = f"is IPv{vip.version}, and the nodes' first addresses are IPv{family}"
-        yield Finding.at(("network", "vip"), vip, message, f"write one of IPv{family} before it")
+        message = f"is IPv{vip.version}, but the nodes' first addresses are IPv{family}"
+        yield Finding.at(("network", "vip"), vip, message, f"list an IPv{family} VIP first")
 
 
-def ipv4_has_a_gateway(topology: Topology) -> Iterator[Finding]:
-    """Routers advertise themselves to machines over IPv6 alone."""
+def check_gateway_family(topology: Topology) -> Iterator[Finding]:
+    """Reject an IPv6-only gateway for IPv4 nodes, because only IPv6 has router advertisements."""
     for loc, site in topology.sites:
-        given = (*site.gateways, *topology.network.gateways)
-        if topology.family == 4 and site.gateways and all(gateway.version == 6 for gateway in given):
-            message = "is IPv6, and the nodes' first addresses are IPv4"
-            yield Finding.at((*loc, "gateway"), site.gateways[0], message, "write one of IPv4 before it")
+        gateways = (*site.gateways, *topology.network.gateways)
+        if topology.family == 4 and site.gateways and all(gateway.version == 6 for gateway in gateways):
+            message = "is IPv6, but the nodes' first addresses are IPv4"
+            yield Finding.at((*loc, "gateway"), site.gateways[0], message, "list an IPv4 gateway first")
 
 
-def nodes_have_the_same_families(topology: Topology) -> Iterator[Finding]:
-    """Where pods have a second family and some node has it, a node without would have pods that others do not reach."""
-    both = next((node for node in topology.nodes if len(node.addresses) > 1), None)
-    if both is None or all(subnet.version == topology.family for subnet in topology.network.pod_subnets):
+def check_dual_stack_nodes(topology: Topology) -> Iterator[Finding]:
+    """Reject a single-stack node among dual-stack nodes and pods, because its pods would be partly unreachable."""
+    dual_stack = next((node for node in topology.nodes if len(node.addresses) > 1), None)
+    if dual_stack is None or all(subnet.version == topology.family for subnet in topology.network.pod_subnets):
         return
-    second = both.addresses[1].version
+    second = dual_stack.addresses[1].version
     for index, node in enumerate(topology.nodes):
         if len(node.addresses) == 1:
-            message = f"of {node.name} has no IPv{second} address beside it, as {both.name} and the pods have"
-            cure = (
-                f"write [{node.address}, its IPv{second} address], or leave IPv{second} out of podSubnets and"
-                " serviceSubnets"
-            )
+            message = f"is the only address of {node.name}, but {dual_stack.name} and the pods also have IPv{second}"
+            cure = f"add an IPv{second} address after it, or remove IPv{second} from podSubnets and serviceSubnets"
             yield Finding.at(("nodes", index, "address"), node.address, message, cure)
 
 
-def machines_have_ipv4_alone(topology: Topology) -> Iterator[Finding]:
-    """On some platforms this program gives machines no IPv6 address."""
+def check_platform_ipv6_support(topology: Topology) -> Iterator[Finding]:
+    """Reject IPv6 node addresses on platforms where only IPv4 is supported."""
     if topology.platform.gives_ipv6:
         return
-    message = f"is IPv6, and on {topology.platform.kind} this program gives machines IPv4 addresses alone"
+    message = f"is IPv6, but only IPv4 is supported for nodes on {topology.platform.kind}"
     for index, network in enumerate(topology.network.nodes):
         if network.version == 6:
-            yield Finding.at(("network", "nodes", index), network, message, _without(topology.network.nodes))
+            yield Finding.at(("network", "nodes", index), network, message, _ipv4_hint(topology.network.nodes))
     for path, address, node in own_addresses(topology):
         if address.version == 6:
-            yield Finding.at(path, address, message, _without(node.addresses))
+            yield Finding.at(path, address, message, _ipv4_hint(node.addresses))
 
 
-def _without(given: Iterable[AnyAddress | AnyNetwork]) -> str:
-    return "leave it out" if any(each.version == 4 for each in given) else "write one of IPv4"
+def _ipv4_hint(values: Iterable[AnyAddress | AnyNetwork]) -> str:
+    return "remove it" if any(value.version == 4 for value in values) else "use IPv4"
 
 
-def a_second_vip_has_a_document(topology: Topology) -> Iterator[Finding]:
-    """Older releases of Talos know one VIP for each interface."""
+def check_second_vip(topology: Topology) -> Iterator[Finding]:
+    """Reject a second VIP on Talos versions that support only one per interface."""
     talos = topology.versions.talos
     if len(topology.network.vips) > 1 and talos.contract < _VIP_DOCUMENTS:
-        message = f"is a second VIP, and Talos {talos} takes one for each interface"
-        cure = f"leave it out, or upgrade to Talos {_VIP_DOCUMENTS}"
+        message = f"is a second VIP, but Talos {talos} supports only one per interface"
+        cure = f"remove it, or upgrade to Talos {_VIP_DOCUMENTS}"
         yield Finding.at(("network", "vip"), topology.network.vips[1], message, cure)

@@ -1,4 +1,4 @@
-"""Images and what is built into them."""
+"""Validation rules for images and their contents."""
 
 from collections.abc import Iterator
 
@@ -9,40 +9,39 @@ from talos_stacks.topology.overlays import OVERLAYS
 from talos_stacks.topology.topology import DEFAULT_IMAGE, Topology
 
 
-def images_are_declared(topology: Topology) -> Iterator[Finding]:
-    """A node's image is one of ``images``."""
+def check_images_declared(topology: Topology) -> Iterator[Finding]:
+    """Require each node's image to be declared in ``images``."""
     for index, node in enumerate(topology.nodes):
         if node.image not in topology.images:
-            cure = f"declare it in images{near(node.image, topology.images)}, or leave it out for default"
-            yield Finding.at(("nodes", index, "image"), node.image, f"of {node.name} is not a declared image", cure)
+            cure = f"add it to images{near(node.image, topology.images)}, or remove the key to use default"
+            message = f"is the image of {node.name}, but is not declared"
+            yield Finding.at(("nodes", index, "image"), node.image, message, cure)
 
 
-def images_are_used(topology: Topology) -> Iterator[Finding]:
-    """An image that no node has is one whose node was renamed or removed, or names another one."""
+def check_unused_images(topology: Topology) -> Iterator[Finding]:
+    """Warn about an image that no node uses, which suggests a removed node or a wrong name."""
     used = {node.image for node in topology.nodes}
     for image in topology.images:
         if image not in used and image != DEFAULT_IMAGE:
-            yield Finding.at(
-                ("images", image), NOTHING, "is an image that no node uses", "use it in a node or take it out"
-            )
+            yield Finding.at(("images", image), NOTHING, "is not used by any node", "use it on a node, or remove it")
 
 
-def kernel_arguments_leave_the_platform_alone(topology: Topology) -> Iterator[Finding]:
-    """Boot images say themselves what they are for and, for clouds, that the kernel counts interfaces: eth0, eth1."""
-    own = topology.platform.default_interface
+def check_kernel_arguments(topology: Topology) -> Iterator[Finding]:
+    """Reject kernel arguments that override the image's platform, or the ethN interface naming of cloud images."""
+    interface = topology.platform.default_interface
     for name, image in topology.images.items():
         for index, argument in enumerate(image.extra_kernel_args):
             loc, key = ("images", name, "extraKernelArgs", index), argument.removeprefix("-").partition("=")[0]
             if key == "talos.platform" and argument != f"{key}={topology.platform.image_platform}":
-                message = f"contradicts the image's platform, which is {topology.platform.image_platform}"
-                yield Finding.at(loc, argument, message, "take it out")
-            elif key == "net.ifnames" and own and argument != "net.ifnames=0":
-                message = f"gives interfaces other names than {own}, by which the machine configuration calls them"
-                yield Finding.at(loc, argument, message, "take it out")
+                message = f"conflicts with the image's platform {topology.platform.image_platform}"
+                yield Finding.at(loc, argument, message, "remove it")
+            elif key == "net.ifnames" and interface and argument != "net.ifnames=0":
+                message = f"renames the interfaces, but the machine config refers to {interface}"
+                yield Finding.at(loc, argument, message, "remove it")
 
 
-def extensions_exist(topology: Topology) -> Iterator[Finding]:
-    """An extension is one that Sidero Labs publishes for this Talos: the factory would say so only in the run."""
+def check_extensions(topology: Topology) -> Iterator[Finding]:
+    """Require official extensions for the image's Talos version. The Image Factory would fail only mid-update."""
     for image, settings in topology.images.items():
         talos = topology.talos_in(settings)
         if talos.contract not in SUPPORT:
@@ -51,15 +50,15 @@ def extensions_exist(topology: Topology) -> Iterator[Finding]:
         for name in settings.extensions:
             since = EXTENSIONS.get(name)
             if since is None:
-                cure = f"correct it{near(name, known)}, or add a new one to talos_stacks/topology/extensions.py"
+                cure = f"check the name{near(name, known)}, or upgrade talos-stacks if the extension is new"
                 yield Finding.at(("images", image, "extensions"), name, "is not a known system extension", cure)
             elif since > talos.minor:
-                cure = f"leave it out or run Talos v1.{since}.0 or newer"
-                yield Finding.at(("images", image, "extensions"), name, f"is not made for Talos {talos}", cure)
+                cure = f"remove it, or use Talos v1.{since}.0 or later"
+                yield Finding.at(("images", image, "extensions"), name, f"is not available for Talos {talos}", cure)
 
 
-def overlays_exist(topology: Topology) -> Iterator[Finding]:
-    """An overlay is one that Sidero Labs publishes, and has the board for this Talos; an own factory has others."""
+def check_overlays(topology: Topology) -> Iterator[Finding]:
+    """Warn about an overlay or board that is not official for this Talos version. A private factory may have it."""
     for image, settings in topology.images.items():
         talos, overlay, place = topology.talos_in(settings), settings.overlay, ("images", image, "overlay")
         if overlay is None or talos.contract not in SUPPORT:
@@ -67,11 +66,11 @@ def overlays_exist(topology: Topology) -> Iterator[Finding]:
         boards = OVERLAYS.get(overlay.image, {})
         since = boards.get(overlay.name)
         if not boards:
-            cure = f"correct it{near(overlay.image, OVERLAYS)}, unless your Image Factory has it"
+            cure = f"check the name{near(overlay.image, OVERLAYS)}, unless your Image Factory provides it"
             yield Finding.at((*place, "image"), overlay.image, "is not a known overlay", cure)
         elif since is None:
-            cure = f"correct it{near(overlay.name, boards)}, unless your Image Factory has it"
+            cure = f"check the name{near(overlay.name, boards)}, unless your Image Factory provides it"
             yield Finding.at((*place, "name"), overlay.name, f"is not a known board of {overlay.image}", cure)
         elif since > talos.minor:
-            cure = f"run Talos v1.{since}.0 or newer"
-            yield Finding.at((*place, "name"), overlay.name, f"is not made for Talos {talos}", cure)
+            cure = f"use Talos v1.{since}.0 or later"
+            yield Finding.at((*place, "name"), overlay.name, f"is not available for Talos {talos}", cure)

@@ -1,4 +1,4 @@
-"""Taking over a kubeadm cluster: which machine gives way to which node, and what its end must wait for."""
+"""Validation rules for a kubeadm migration: which node replaces which machine, and what must wait until it ends."""
 
 from collections.abc import Iterator
 
@@ -6,140 +6,138 @@ from talos_stacks.findings import NOTHING, Finding, near
 from talos_stacks.topology.topology import Topology
 
 _SECTION = ("kubeadm",)
-_PASSING_ON = ("bare-metal", "openstack")
-"""The platforms on which a machine can be made, or installed, when another one has left its address."""
+_ADDRESS_REUSE_PLATFORMS = ("bare-metal", "openstack")
+"""The platforms on which a node can be created or installed after the old machine has released its address."""
 
 
-def kubeadm_nodes_are_unique(topology: Topology) -> Iterator[Finding]:
-    """A machine stands once in the list."""
+def check_unique_machines(topology: Topology) -> Iterator[Finding]:
+    """Reject a kubeadm machine that is listed twice."""
     seen = set[object]()
     for index, node in enumerate(topology.kubeadm.nodes if topology.kubeadm else ()):
         for key, value in (("name", node.name), ("address", node.address)):
             if value in seen:
-                message = "stands there twice"
-                yield Finding.at((*_SECTION, "nodes", index, key), value, message, "write each machine once")
+                yield Finding.at((*_SECTION, "nodes", index, key), value, "is listed twice", "list each machine once")
             seen.add(value)
 
 
-def replaced_machines_are_kubeadm(topology: Topology) -> Iterator[Finding]:
-    """A node takes the place of one machine of the same kind, and no other takes that."""
+def check_replaces(topology: Topology) -> Iterator[Finding]:
+    """Require each ``replaces`` to name a different kubeadm machine of the same type."""
     old = {node.name: node for node in (topology.kubeadm.nodes if topology.kubeadm else ())}
-    taken: dict[str, str] = {}
+    replaced_by: dict[str, str] = {}
     for index, node in enumerate(topology.nodes):
         if node.replaces is None:
             continue
         place, name = ("nodes", index, "replaces"), node.replaces
         if name not in old:
-            cure = f"name one of them{near(name, old)}" if old else "leave it out: the move is over, or has no section"
-            yield Finding.at(place, name, "is no machine of kubeadm.nodes", cure)
+            cure = f"use a listed name{near(name, old)}" if old else "remove it: the stack has no kubeadm section"
+            yield Finding.at(place, name, "is not in kubeadm.nodes", cure)
         elif old[name].is_controlplane is not node.is_controlplane:
-            message = f"is a {old[name].role}, and {node.name} is a {node.machine_type}"
-            yield Finding.at(place, name, message, "replace a machine by one of the same kind")
-        elif name in taken:
-            yield Finding.at(place, name, f"is replaced by {taken[name]} already", "replace each machine once")
-        taken.setdefault(name, node.name)
+            message = f"is a {old[name].role}, but {node.name} is a {node.machine_type}"
+            yield Finding.at(place, name, message, "replace a machine with a node of the same type")
+        elif name in replaced_by:
+            yield Finding.at(place, name, f"is already replaced by {replaced_by[name]}", "replace each machine once")
+        replaced_by.setdefault(name, node.name)
 
 
-def a_control_plane_is_replaced(topology: Topology) -> Iterator[Finding]:
-    """Without a control plane of Talos's nobody could ask the cluster for anything."""
+def check_control_plane_replaced(topology: Topology) -> Iterator[Finding]:
+    """Require a Talos control plane node to replace one of kubeadm's, or the stack could not query the cluster."""
     if topology.kubeadm and not any(node.is_controlplane and node.replaces for node in topology.nodes):
-        message = "has no control plane that a node replaces"
-        yield Finding.at(_SECTION, NOTHING, message, "write `replaces: NAME` at a node with the role controlplane")
+        message = "has no control plane machine that a node replaces"
+        yield Finding.at(_SECTION, NOTHING, message, "set `replaces: NAME` on a node with the role controlplane")
 
 
-def the_move_ends_at_a_node(topology: Topology) -> Iterator[Finding]:
-    """The move stops behind a node of this stack."""
+def check_up_to(topology: Topology) -> Iterator[Finding]:
+    """Require ``upTo`` to name a node that joins."""
     name = topology.kubeadm.up_to if topology.kubeadm else None
     order = [node.name for node in topology.move.order] if topology.move else []
     if name is not None and name not in order:
-        cure = f"name one of {', '.join(order)}{near(name, order)}"
-        yield Finding.at((*_SECTION, "upTo"), name, "is no node that joins", cure)
+        cure = f"use one of {', '.join(order)}{near(name, order)}"
+        yield Finding.at((*_SECTION, "upTo"), name, "is not a node that joins the cluster", cure)
 
 
-def kept_addresses_are_replaced(topology: Topology) -> Iterator[Finding]:
-    """Name and address of a living machine are free when it is gone: for the node that replaces it alone."""
+def check_address_reuse(topology: Topology) -> Iterator[Finding]:
+    """Allow a kubeadm machine's name and address to be reused only by its replacement, once the machine is gone."""
     old = topology.kubeadm.nodes if topology.kubeadm else ()
     for index, node in enumerate(topology.nodes):
-        for each in old:
-            keeps = node.address == each.address
-            if keeps and node.replaces != each.name:
-                cure = f"write `replaces: {each.name}`, or give {node.name} another address"
-                yield Finding.at(("nodes", index, "address"), node.address, f"is {each.name}'s", cure)
-            elif keeps and topology.platform.kind not in _PASSING_ON:
-                message = f"is {each.name}'s, and the machine of {node.name} is made while that one runs"
-                yield Finding.at(("nodes", index, "address"), node.address, message, "give it another address")
-            elif keeps and each.is_controlplane and len(topology.move.control_planes if topology.move else ()) == 1:
-                message = f"is {each.name}'s, which would have to go first, and has the only copy of etcd's data"
-                yield Finding.at(("nodes", index, "address"), node.address, message, "give it another address")
-            elif node.name == each.name and not keeps:
-                message = f"is also the name of kubeadm's {each.address}, whose etcd member would be removed"
-                cure = f"give it another name, or the address {each.address}"
-                yield Finding.at(("nodes", index, "name"), node.name, message, cure)
+        path = ("nodes", index, "address")
+        for machine in old:
+            reuses, owned = node.address == machine.address, f"belongs to {machine.name}"
+            if reuses and node.replaces != machine.name:
+                cure = f"set `replaces: {machine.name}`, or give {node.name} another address"
+                yield Finding.at(path, node.address, owned, cure)
+            elif reuses and topology.platform.kind not in _ADDRESS_REUSE_PLATFORMS:
+                message = f"{owned}, which is still running when {node.name} is created"
+                yield Finding.at(path, node.address, message, "use another address")
+            elif reuses and machine.is_controlplane and len(topology.move.control_planes if topology.move else ()) == 1:
+                message = f"{owned}, which would have to be removed first but has the only copy of the etcd data"
+                yield Finding.at(path, node.address, message, "use another address")
+            elif node.name == machine.name and not reuses:
+                message = f"is also the name of kubeadm machine {machine.address}, whose etcd member would be removed"
+                cure = f"use another name, or the address {machine.address}"
+                yield Finding.at(("nodes", index, "name"), node.name, message, cure, also=(path,))
 
 
-def kubeadm_servers_are_of_the_platform(topology: Topology) -> Iterator[Finding]:
-    """A server is stopped where the others are made."""
+def check_server_ids(topology: Topology) -> Iterator[Finding]:
+    """Require server IDs to be unique, and the platform to be OpenStack so that the servers can be stopped."""
     seen = set[str]()
     for index, node in enumerate(topology.kubeadm.nodes if topology.kubeadm else ()):
         place = (*_SECTION, "nodes", index, "server")
         if node.server and topology.platform.kind != "openstack":
-            cure = "leave it out: the run asks you to switch the machine off"
-            yield Finding.at(place, node.server, f"is on OpenStack, and the platform is {topology.platform.kind}", cure)
+            cure = "remove it: the update will ask you to power the machine off"
+            message = f"is an OpenStack server, but the platform is {topology.platform.kind}"
+            yield Finding.at(place, node.server, message, cure)
         elif node.server in seen:
-            yield Finding.at(place, node.server, "is another machine's already", "write the id of its own server")
+            yield Finding.at(place, node.server, "already belongs to another machine", "use this machine's server ID")
         seen.add(node.server or "")
 
 
-def kubeadm_secrets_are_imported(topology: Topology) -> Iterator[Finding]:
-    """Machines join a cluster with its own CAs only."""
+def check_imported_secrets(topology: Topology) -> Iterator[Finding]:
+    """Require imported, unrotated secrets, because nodes can join only with the cluster's own CAs."""
     if topology.kubeadm and topology.secrets.generate:
-        message, cure = "makes new CAs, with which no machine joins", "write importFrom, with the PKI of the cluster"
+        message, cure = "creates new CAs, with which no node can join", "use importFrom with the cluster's PKI"
         yield Finding.at(("secrets", "generate"), True, message, cure)
     if topology.kubeadm and topology.secrets.rotations:
-        message = "gives the nodes other secrets than kubeadm's machines have"
-        yield Finding.at(("secrets", "rotations"), NOTHING, message, "rotate them when `kubeadm` is gone")
+        message = "would give the nodes different secrets than the kubeadm machines have"
+        yield Finding.at(("secrets", "rotations"), NOTHING, message, "rotate after removing the `kubeadm` section")
 
 
-def kubeadm_reads_what_is_written(topology: Topology) -> Iterator[Finding]:
-    """Its API servers have no key of Talos's."""
-    how = topology.api_server.encryption
-    if topology.kubeadm and how == "writes":
-        message = "is what kubeadm's API servers could not read"
-        yield Finding.at(
-            ("apiServer", "encryption"), how, message, f"write {topology.versions.plain} until `kubeadm` is gone"
-        )
+def check_migration_encryption(topology: Topology) -> Iterator[Finding]:
+    """Reject encrypting Secrets, because the kubeadm API servers do not have Talos's key."""
+    mode = topology.api_server.encryption
+    if topology.kubeadm and mode == "writes":
+        message = "encrypts Secrets that the kubeadm API servers could not read"
+        cure = f"use {topology.versions.plain} until you remove the `kubeadm` section"
+        yield Finding.at(("apiServer", "encryption"), mode, message, cure)
 
 
-def a_living_cluster_has_begun(topology: Topology) -> Iterator[Finding]:
-    """A bootstrap beside an etcd that lives makes a second cluster."""
+def check_no_bootstrap(topology: Topology) -> Iterator[Finding]:
+    """Reject bootstrap settings, because bootstrapping next to an existing etcd would create a second cluster."""
     if topology.kubeadm is None:
         return
-    cure = "leave it out: the cluster under `kubeadm` lives"
+    cure = "remove it: the cluster in the `kubeadm` section is already running"
     if topology.bootstrap_node is not None:
-        yield Finding.at(("bootstrapNode",), topology.bootstrap_node, "is for a new cluster", cure)
+        yield Finding.at(("bootstrapNode",), topology.bootstrap_node, "applies only to a new cluster", cure)
     if topology.bootstrap_given is not None:
-        yield Finding.at(("bootstrap",), NOTHING, "is for a new cluster", cure)
+        yield Finding.at(("bootstrap",), NOTHING, "applies only to a new cluster", cure)
 
 
-def the_endpoint_outlives_kubeadm(topology: Topology) -> Iterator[Finding]:
-    """Clients go on asking where they ask now."""
+def check_migration_endpoint(topology: Topology) -> Iterator[Finding]:
+    """Require an endpoint that outlives the kubeadm machines, because existing clients keep using it."""
     if topology.kubeadm is None:
         return
     if topology.endpoint_given is None and topology.network.vip is None and len(topology.controlplanes) == 1:
-        message = "is missing, and the kubeconfigs of the cluster under `kubeadm` have one"
-        yield Finding.at(("endpoint",), NOTHING, message, "write its controlPlaneEndpoint, such as https://k8s:6443")
+        message = "is required because the kubeconfigs of the kubeadm cluster already use one"
+        yield Finding.at(("endpoint",), NOTHING, message, "use its controlPlaneEndpoint, such as https://k8s:6443")
     for node in topology.kubeadm.nodes if topology.endpoint_given else ():
         if topology.endpoint.address == node.address:
-            message = f"is the address of {node.name} alone, which goes"
-            cure = (
-                "put a load balancer or a name in front first, and renew kubeadm's certificates and kubeconfigs for it"
-            )
+            message = f"is the address of {node.name}, which will be removed"
+            cure = "first put a load balancer or DNS name in front, and renew kubeadm's certificates and kubeconfigs"
             yield Finding.at(("endpoint",), topology.endpoint, message, cure)
 
 
-def control_planes_retire_after_the_move(topology: Topology) -> Iterator[Finding]:
-    """One change of etcd's members at a time."""
+def check_no_retirement(topology: Topology) -> Iterator[Finding]:
+    """Reject retiring a control plane node during a migration, so that etcd membership changes one at a time."""
     for index, node in enumerate(topology.nodes if topology.kubeadm else ()):
         if node.retire and node.is_controlplane:
-            message = f"of {node.name} would change etcd's members while the move does"
-            yield Finding.at(("nodes", index, "retire"), True, message, "retire it when `kubeadm` is gone")
+            message = f"would remove {node.name} from etcd while the migration is changing etcd membership"
+            yield Finding.at(("nodes", index, "retire"), True, message, "retire it after removing `kubeadm`")

@@ -1,4 +1,4 @@
-"""Addresses and networks: what must lie inside what, and what must be apart."""
+"""Validation rules for addresses and networks: which must contain which, and which must not overlap."""
 
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_address
@@ -12,97 +12,110 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyNetwork
 
-_WHAT = {"vip": "the VIP", "gateway": "the gateway", "loadBalancers": "the load balancer"}
+_ADDRESS_LABELS = {"vip": "the VIP", "gateway": "the gateway", "loadBalancers": "the load balancer"}
 
 
-def endpoint_is_known(topology: Topology) -> Iterator[Finding]:
-    """Several control planes need an address in front of them."""
+def check_endpoint_present(topology: Topology) -> Iterator[Finding]:
+    """Require an endpoint or a VIP when there are several control plane nodes."""
     if topology.endpoint_given is None and topology.network.vip is None and len(topology.controlplanes) > 1:
-        message = f"is missing, and there are {len(topology.controlplanes)} control planes without a VIP"
-        cure = "give network.vip, or the URL of a load balancer in front of them, such as https://k8s.example.net:6443"
+        message = f"is required for {len(topology.controlplanes)} control plane nodes without a VIP"
+        cure = "set network.vip, or set this to a load balancer URL such as https://k8s.example.net:6443"
         yield Finding.at(("endpoint",), NOTHING, message, cure)
 
 
-def endpoint_is_no_node(topology: Topology) -> Iterator[Finding]:
-    """The API's address is no node's, except on a single control plane: it must outlive every one of them."""
+def check_endpoint_not_a_node(topology: Topology) -> Iterator[Finding]:
+    """Reject a node's address as the endpoint, which must outlive it, unless it is the only control plane node."""
     if topology.endpoint_given is None or not topology.controlplanes:
         return
-    for node in topology.nodes:
-        alone = node.is_controlplane and len(topology.controlplanes) == 1
-        is_its_own = topology.endpoint_given.address in node.every_address or topology.endpoint_given.host == node.name
-        if is_its_own and not alone:
-            cure = "give the address of a load balancer, a DNS name, or network.vip instead"
-            yield Finding.at(("endpoint",), topology.endpoint_given, f"is the address of {node.name} alone", cure)
+    for index, node in enumerate(topology.nodes):
+        is_only = node.is_controlplane and len(topology.controlplanes) == 1
+        is_node = topology.endpoint_given.address in node.every_address or topology.endpoint_given.host == node.name
+        if is_node and not is_only:
+            message = f"points only to the node {node.name}"
+            cure = "use a load balancer address, a DNS name or network.vip instead"
+            yield Finding.at(("endpoint",), topology.endpoint_given, message, cure, also=(_address_path(index),))
 
 
-def networks_are_disjoint(topology: Topology) -> Iterator[Finding]:
-    """Nodes, pods and services live in networks that share no address; the defaults count too."""
+def check_network_overlap(topology: Topology) -> Iterator[Finding]:
+    """Reject overlapping node, pod and service networks, including the default ones."""
     network = topology.network
     named = [
-        *(_places("nodes", network.nodes)),
-        *(_places("podSubnets", network.pod_subnets)),
-        *(_places("serviceSubnets", network.service_subnets)),
+        *(_with_paths("nodes", network.nodes)),
+        *(_with_paths("podSubnets", network.pod_subnets)),
+        *(_with_paths("serviceSubnets", network.service_subnets)),
     ]
     for (first, one), (second, other) in combinations(named, 2):
-        are_two = first[1] == second[1] != "nodes"
-        is_told = are_two or unusable(one) or unusable(other)
-        if overlap(one, other) and not is_told:
-            cure = "give nodes, pods and services networks that share no address"
-            message = f"shares addresses with {other}{_default(second[1], other)} in {'.'.join(map(str, second[:2]))}"
+        is_same_key = first[1] == second[1] != "nodes"
+        is_reported_elsewhere = is_same_key or unusable(one) or unusable(other)
+        if overlap(one, other) and not is_reported_elsewhere:
+            cure = "use separate ranges for nodes, pods and services"
+            message = f"overlaps {other}{_default_note(second[1], other)} in {'.'.join(map(str, second[:2]))}"
             yield Finding.at(first, one, message, cure)
 
 
-def ipip_passes_no_firewall(topology: Topology) -> Iterator[Finding]:
-    """Talos's firewall lets in TCP, UDP and ICMP alone."""
+def check_ipip_with_firewall(topology: Topology) -> Iterator[Finding]:
+    """Reject IP-in-IP with the firewall, because Talos's firewall can allow only TCP, UDP and ICMP."""
     if topology.firewall and topology.network.cni_ports and topology.network.cni_ports.ipip:
-        message = "does not pass Talos's firewall"
-        cure = "let the CNI use VXLAN, or leave out `firewall`"
+        message = "cannot work with the Talos firewall, which blocks IP-in-IP"
+        cure = "configure the CNI to use VXLAN, or remove `firewall`"
         yield Finding.at(("network", "cniPorts", "ipip"), True, message, cure)
 
 
-def gateway_is_in_the_node_network(topology: Topology) -> Iterator[Finding]:
-    """A gateway is reached directly."""
+def check_gateway_network(topology: Topology) -> Iterator[Finding]:
+    """Require the gateway to be on-link for a node network."""
     for gateway in topology.network.gateways:
         if not any(is_beside(gateway, network) for network in topology.network.nodes):
-            message = f"is outside of the node network {_list(topology.network.nodes)}"
-            yield Finding.at(("network", "gateway"), gateway, message, "give a router inside it")
+            message = f"is outside the node network {_alternatives(topology.network.nodes)}"
+            yield Finding.at(("network", "gateway"), gateway, message, "use a gateway inside it")
 
 
-def vip_is_on_the_control_planes_network(topology: Topology) -> Iterator[Finding]:
-    """A layer-2 address moves between machines of one network only."""
+def check_vip_network(topology: Topology) -> Iterator[Finding]:
+    """Require the VIP and all control plane nodes to share a subnet, because a layer-2 VIP cannot cross a router."""
     for vip in topology.network.vips:
-        home = topology.home_of(vip)
-        if home is None:
-            message = f"is outside of the node network {_list(topology.network.nodes)}"
-            yield Finding.at(("network", "vip"), vip, message, "give a free address inside it")
+        vip_subnet = topology.home_of(vip)
+        if vip_subnet is None:
+            message = f"is outside the node network {_alternatives(topology.network.nodes)}"
+            yield Finding.at(("network", "vip"), vip, message, "use a free address inside it")
             continue
         for node in topology.controlplanes:
-            address = next((each for each in node.addresses if each.version == vip.version), None)
-            own = topology.home_of(address) if address else None
+            address = next((address for address in node.addresses if address.version == vip.version), None)
+            node_subnet = topology.home_of(address) if address else None
+            also = (_address_path(topology.nodes.index(node)),)
             if address is None:
-                message = f"is IPv{vip.version}, and the control plane {node.name} has no address of that family"
-                yield Finding.at(("network", "vip"), vip, message, f"give {node.name} one, or leave this VIP out")
-            elif own is not None and own != home:
-                message = f"is in {home} and cannot cross a router to the control plane {node.name} in {own}"
-                cure = "put all control planes into the VIP's network, or use a load balancer and endpoint instead"
-                yield Finding.at(("network", "vip"), vip, message, cure)
+                message = f"is IPv{vip.version}, but control plane node {node.name} has no IPv{vip.version} address"
+                yield Finding.at(("network", "vip"), vip, message, f"give {node.name} one, or remove this VIP", also)
+            elif node_subnet is not None and node_subnet != vip_subnet:
+                message = f"is in {vip_subnet} and cannot cross a router to {node.name} in {node_subnet}"
+                cure = "put all control plane nodes in the VIP's network, or use a load balancer and endpoint instead"
+                yield Finding.at(("network", "vip"), vip, message, cure, also)
 
 
-def shared_addresses_are_no_node(topology: Topology) -> Iterator[Finding]:
-    """VIP, gateways and load balancers have addresses of their own."""
-    owners = {address: node.name for node in topology.nodes for address in node.every_address}
+def check_shared_addresses(topology: Topology) -> Iterator[Finding]:
+    """Reject a VIP, gateway or load balancer address that a node also has, and a VIP that is the gateway."""
+    owners = {address: index for index, node in enumerate(topology.nodes) for address in node.every_address}
     for loc, address in _shared(topology):
         if address in owners:
-            what = next(words for key, words in _WHAT.items() if key in loc)
-            message = f"is also the address of {owners[address]}"
-            yield Finding.at(loc, address, message, f"give {what} an address that no node has")
+            label, index = next(label for key, label in _ADDRESS_LABELS.items() if key in loc), owners[address]
+            message = f"is also the address of {topology.nodes[index].name}"
+            yield Finding.at(
+                loc, address, message, f"give {label} an address that no node has", (_address_path(index),)
+            )
     for vip in topology.network.vips:
         if vip in topology.network.gateways:
             yield Finding.at(("network", "vip"), vip, "is also the gateway", "give the VIP a free address")
 
 
+def _address_path(index: int) -> Path:
+    """Return the path of a node's address.
+
+    A finding that compares something with that address must list this path in ``also``. If the address is invalid,
+    rules see a placeholder in its place, and the finding must be suppressed.
+    """
+    return "nodes", index, "address"
+
+
 def _shared(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv6Address]]:
-    """The addresses that are no single node's own: VIPs, gateways, load balancers."""
+    """Yield the addresses that belong to no single node: VIPs, gateways and load balancers."""
     yield from ((("network", "vip"), vip) for vip in topology.network.vips)
     yield from (((*loc, "gateway"), gateway) for loc, site in topology.sites for gateway in site.gateways)
     for index, address in enumerate(topology.api_server.load_balancers):
@@ -110,133 +123,136 @@ def _shared(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv6Addres
 
 
 def _servers(topology: Topology) -> Iterator[tuple[Path, object]]:
-    """The servers of names, and of time, which may have DNS names."""
+    """Yield the DNS servers and the NTP servers. An NTP server may be a DNS name."""
     for loc, site in topology.sites:
         yield from (((*loc, "nameservers", index), address) for index, address in enumerate(site.nameservers))
         yield from (((*loc, "timeServers", index), host) for index, host in enumerate(site.time_servers))
 
 
-def _address(where: object) -> IPv4Address | IPv6Address | None:
+def _parse_address(target: object) -> IPv4Address | IPv6Address | None:
     try:
-        return ip_address("127.0.0.1" if where == "localhost" else str(where))
-    except ValueError:  # a DNS name, or nothing
+        return ip_address("127.0.0.1" if target == "localhost" else str(target))
+    except ValueError:  # a DNS name, or None
         return None
 
 
-def addresses_are_unique(topology: Topology) -> Iterator[Finding]:
-    """An address belongs to one node."""
-    seen: dict[object, str] = {}
+def check_unique_addresses(topology: Topology) -> Iterator[Finding]:
+    """Reject an address that two nodes have."""
+    first: dict[object, tuple[Path, str]] = {}
     for loc, address, node in own_addresses(topology):
-        if address in seen:
-            message = f"is also the address of {seen[address]}"
-            yield Finding.at(loc, address, message, "give every node an address of its own")
-        seen.setdefault(address, node.name)
+        if address in first:
+            other_path, other = first[address]
+            message = f"is also the address of {other}"
+            yield Finding.at(loc, address, message, "give each node its own address", also=(other_path,))
+        first.setdefault(address, (loc, node.name))
 
 
-def addresses_are_in_the_node_network(topology: Topology) -> Iterator[Finding]:
-    """Every node is in the node network."""
+def check_node_network(topology: Topology) -> Iterator[Finding]:
+    """Require every node address to be in a node network."""
     for loc, address, node in own_addresses(topology):
         if topology.home_of(address) is None:
-            message = f"of {node.name} is outside of the node network {_list(topology.network.nodes)}"
-            cure = "correct the address, or add its network to network.nodes"
+            message = f"({node.name}) is outside the node network {_alternatives(topology.network.nodes)}"
+            cure = "fix the address, or add its network to network.nodes"
             yield Finding.at(loc, address, message, cure)
 
 
 def own_addresses(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv6Address, Node]]:
-    """The nodes' own addresses, each with its place and its node."""
+    """Yield each node's primary link addresses, with their path and node."""
     for index, node in enumerate(topology.nodes):
-        yield from ((("nodes", index, "address"), address, node) for address in node.addresses)
+        yield from ((_address_path(index), address, node) for address in node.addresses)
 
 
-def addresses_are_machines(topology: Topology) -> Iterator[Finding]:
-    """No node, VIP, gateway, server or load balancer has the first or the last address of a node network."""
-    given = topology.endpoint_given
+def check_host_addresses(topology: Topology) -> Iterator[Finding]:
+    """Reject the network or broadcast address for a node, VIP, gateway, server, load balancer or endpoint."""
+    endpoint = topology.endpoint_given
     addresses: list[tuple[Path, IPv4Address | IPv6Address | None, str]] = [
-        *((loc, address, f"of {node.name} ") for loc, address, node in own_addresses(topology)),
-        *((loc, _address(where), "") for loc, where in (*_shared(topology), *_servers(topology))),
-        (("endpoint",), given.address if given else None, ""),
+        *((loc, address, f"({node.name}) ") for loc, address, node in own_addresses(topology)),
+        *((loc, _parse_address(target), "") for loc, target in (*_shared(topology), *_servers(topology))),
+        (("endpoint",), endpoint.address if endpoint else None, ""),
     ]
-    for loc, address, whose in addresses:
-        home = topology.home_of(address) if address else None
-        if home is not None and home.num_addresses > 2 and address in (home.network_address, home.broadcast_address):
-            message = f"{whose}is the first or last address of {home}, which is no machine's"
-            yield Finding.at(loc, address, message, "give one in between")
+    for loc, address, owner in addresses:
+        subnet = topology.home_of(address) if address else None
+        if (
+            subnet is not None
+            and subnet.num_addresses > 2
+            and address in (subnet.network_address, subnet.broadcast_address)
+        ):
+            message = f"{owner}is the network or broadcast address of {subnet}"
+            yield Finding.at(loc, address, message, "use a host address")
 
 
-def servers_are_other_machines(topology: Topology) -> Iterator[Finding]:
-    """No machine reaches another at a loopback address, nor a router beyond its link at a link-local one.
+def check_loopback_servers(topology: Topology) -> Iterator[Finding]:
+    """Reject loopback addresses for servers, gateways and the endpoint, and a link-local endpoint.
 
-    Machines that are simulated on loopback addresses do. Clouds serve names and time at link-local ones.
+    Loopback is allowed for simulated nodes. Link-local servers are allowed because clouds use them for DNS and NTP.
     """
-    if all(each.is_loopback for each in topology.network.nodes):
+    if all(subnet.is_loopback for subnet in topology.network.nodes):
         return
-    given = topology.endpoint_given
-    for loc, where in (*_shared(topology), *_servers(topology), (("endpoint",), given and given.host)):
-        address = _address(where)
+    endpoint = topology.endpoint_given
+    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
+        address = _parse_address(target)
         if address and address.is_loopback:
-            yield Finding.at(loc, where, "is each machine itself", "give the address that all machines reach it at")
+            yield Finding.at(loc, target, "is a loopback address", "use an address that all nodes can reach")
         elif address and address.is_link_local and loc == ("endpoint",):
-            yield Finding.at(loc, where, "is only reached on its own link", "give an address that is routed")
+            yield Finding.at(loc, target, "is a link-local address", "use a routable address")
 
 
-def servers_have_a_family_of_the_nodes(topology: Topology) -> Iterator[Finding]:
-    """Machines without an IPv4 address reach none; one of IPv6 they may have of a router's making."""
+def check_server_families(topology: Topology) -> Iterator[Finding]:
+    """Reject IPv4 servers for IPv6-only nodes. The reverse is allowed, as SLAAC may give nodes an IPv6 address."""
     has_ipv4 = any(address.version == 4 for node in topology.nodes for address in node.every_address)
     if has_ipv4 or not topology.platform.gives_ipv6:
         return
-    given = topology.endpoint_given
-    for loc, where in (*_shared(topology), *_servers(topology), (("endpoint",), given and given.host)):
-        address = _address(where)
+    endpoint = topology.endpoint_given
+    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
+        address = _parse_address(target)
         if address and address.version == 4:
-            yield Finding.at(loc, where, "is IPv4, and the nodes have IPv6 addresses alone", "give an IPv6 address")
+            yield Finding.at(loc, target, "is IPv4, but the nodes have only IPv6 addresses", "use an IPv6 address")
     if any(not topology.site_of(node).nameservers for node in topology.nodes):
-        message = "is missing, and the servers that Talos asks without it have IPv4 addresses"
-        yield Finding.at(("network", "nameservers"), NOTHING, message, "give one that is reached over IPv6")
+        message = "is required because Talos's default DNS servers are IPv4"
+        yield Finding.at(("network", "nameservers"), NOTHING, message, "add a DNS server with an IPv6 address")
 
 
-def servers_are_outside_of_the_cluster(topology: Topology) -> Iterator[Finding]:
-    """A machine needs its servers before there are pods and services, whose addresses lead nowhere outside of them."""
-    network, given = topology.network, topology.endpoint_given
-    inside = [("pods", each) for each in network.pod_subnets] + [("services", each) for each in network.service_subnets]
-    for loc, where in (*_shared(topology), *_servers(topology), (("endpoint",), given and given.host)):
-        address = _address(where)
-        if address is None or any(address in each for each in network.nodes):  # then the networks overlap
+def check_external_servers(topology: Topology) -> Iterator[Finding]:
+    """Reject servers in the pod or service subnets, because nodes need them before any pod or Service exists."""
+    network, endpoint = topology.network, topology.endpoint_given
+    inside = [("pod", subnet) for subnet in network.pod_subnets]
+    inside += [("service", subnet) for subnet in network.service_subnets]
+    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
+        address = _parse_address(target)
+        if address is None or any(address in subnet for subnet in network.nodes):  # reported as overlapping networks
             continue
-        for whose, each in inside:
-            if address in each:
-                message, cure = (
-                    f"is in {each}, the network of {whose}",
-                    f"give an address outside of it, or {whose} another network",
-                )
-                yield Finding.at(loc, where, message, cure)
+        for owner, subnet in inside:
+            if address in subnet:
+                cure = f"use an address outside it, or change the {owner} subnet"
+                yield Finding.at(loc, target, f"is in the {owner} subnet {subnet}", cure)
 
 
-def networks_are_of_machines(topology: Topology) -> Iterator[Finding]:
-    """Nodes, pods and services have addresses that packets are routed to.
+def check_routable_networks(topology: Topology) -> Iterator[Finding]:
+    """Require routable ranges for nodes, pods and services.
 
-    Loopback is for machines that are simulated on one, and then all of them are on it.
+    Loopback is allowed for simulated nodes, if all node networks are loopback.
     """
     network = topology.network
-    rehearsed = all(each.is_loopback for each in network.nodes)
-    places = [
-        *(_places("nodes", network.nodes) if not rehearsed else ()),
-        *_places("podSubnets", network.pod_subnets),
-        *_places("serviceSubnets", network.service_subnets),
+    is_simulated = all(subnet.is_loopback for subnet in network.nodes)
+    subnets = [
+        *(_with_paths("nodes", network.nodes) if not is_simulated else ()),
+        *_with_paths("podSubnets", network.pod_subnets),
+        *_with_paths("serviceSubnets", network.service_subnets),
         *((("zones", name, "network"), network) for name, zone in topology.zones.items() for network in zone.networks),
     ]
-    for loc, each in places:
-        if (kind := unusable(each)) and not (rehearsed and loc[0] == "zones"):
-            cure = "take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8"
-            yield Finding.at(loc, each, f"holds {kind}", cure)
+    for loc, subnet in subnets:
+        if (special := unusable(subnet)) and not (is_simulated and loc[0] == "zones"):
+            cure = "use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8"
+            yield Finding.at(loc, subnet, f"overlaps {special}", cure)
 
 
-def _places(key: str, networks: tuple[AnyNetwork, ...]) -> list[tuple[Path, AnyNetwork]]:
+def _with_paths(key: str, networks: tuple[AnyNetwork, ...]) -> list[tuple[Path, AnyNetwork]]:
     return [(("network", key, index), network) for index, network in enumerate(networks)]
 
 
-def _default(key: str | int, network: AnyNetwork) -> str:
+def _default_note(key: str | int, network: AnyNetwork) -> str:
     return " (the default)" if str(network) in DEFAULT_SUBNETS.get(str(key), {}).values() else ""
 
 
-def _list(networks: tuple[AnyNetwork, ...]) -> str:
+def _alternatives(networks: tuple[AnyNetwork, ...]) -> str:
     return " or ".join(str(network) for network in networks)

@@ -1,4 +1,4 @@
-"""The links of a machine beside the one that holds its address: what they must leave alone, and where they are."""
+"""Validation rules for a node's additional links."""
 
 import re
 from collections.abc import Iterator
@@ -11,104 +11,104 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyNetwork
 
-_MADE_BY_OTHERS = {"lo", "kubespan", "siderolink", "cni0", "flannel.1", "kube-ipvs0", "cilium_host", "cilium_net"}
-_KERNELS = r"(eth|en[opsx]|ib|wl[ops])[0-9a-f]\w*"
-"""Names of ports as the kernel gives them."""
+_RESERVED_NAMES = {"lo", "kubespan", "siderolink", "cni0", "flannel.1", "kube-ipvs0", "cilium_host", "cilium_net"}
+_KERNEL_NAME = r"(eth|en[opsx]|ib|wl[ops])[0-9a-f]\w*"
+"""The names that the kernel gives to physical ports."""
 
 
-def other_links_leave_the_nodes_own_alone(topology: Topology) -> Iterator[Finding]:
-    """Of the link that holds the node's address only further VLANs are said here."""
+def check_primary_link_settings(topology: Topology) -> Iterator[Finding]:
+    """Allow only additional VLANs on the primary link."""
     for loc, node, name, link in _links(topology):
         if name != topology.interface_of(node):
             continue
         if link.model_fields_set - {"vlans"}:
-            message = f"is the link of {node.name}'s address, which has its settings elsewhere"
-            yield Finding.at(loc, NOTHING, message, "leave all but vlans out here")
-        own = topology.link_of(node)
+            message = f"is the primary link of {node.name}, which is configured elsewhere"
+            yield Finding.at(loc, NOTHING, message, "remove all keys except vlans")
+        primary = topology.link_of(node)
         for index, vlan in enumerate(link.vlans):
-            if own and own.vlan and vlan.id == own.vlan.id:
-                message = f"is the VLAN of {node.name}'s address"
-                yield Finding.at((*loc, "vlans", index, "id"), vlan.id, message, "leave it out here")
+            if primary and primary.vlan and vlan.id == primary.vlan.id:
+                message = f"is the VLAN that holds the address of {node.name}"
+                yield Finding.at((*loc, "vlans", index, "id"), vlan.id, message, "remove it from otherLinks")
 
 
-def other_links_are_there(topology: Topology) -> Iterator[Finding]:
-    """A machine that the program makes has the interfaces that it gives it, under names that are sure."""
+def check_links_exist(topology: Topology) -> Iterator[Finding]:
+    """On a machine that the stack creates, allow only the interfaces that it has, by their known names."""
     for loc, node, name, link in _links(topology):
-        there = node.interfaces
-        if link.is_port and there and (link.port or name not in there):
-            message = f"is no interface of {node.name}, which has {', '.join(there)}"
-            yield Finding.at(loc, name, message, "name one of them, or give the machine one more")
-        for at, port in enumerate(link.bridge.ports if link.bridge and there else ()):
-            if port not in there and port not in node.other_links:
-                message = f"is no interface of {node.name}, which has {', '.join(there)}"
-                cure = "name one of them or of otherLinks, or give the machine one more"
-                yield Finding.at((*loc, "bridge", "ports", at), port, message, cure)
+        interfaces = node.interfaces
+        if link.is_port and interfaces and (link.port or name not in interfaces):
+            message = f"is not an interface of {node.name}, which has {', '.join(interfaces)}"
+            yield Finding.at(loc, name, message, "use one of those, or add an interface to the node")
+        for position, port in enumerate(link.bridge.ports if link.bridge and interfaces else ()):
+            if port not in interfaces and port not in node.other_links:
+                message = f"is not an interface of {node.name}, which has {', '.join(interfaces)}"
+                cure = "use one of those or a link in otherLinks, or add an interface to the node"
+                yield Finding.at((*loc, "bridge", "ports", position), port, message, cure)
 
 
-def other_links_have_names_of_their_own(topology: Topology) -> Iterator[Finding]:
-    """Talos and Kubernetes make links too, and what selects a port gives it a name that no other one may get."""
+def check_link_names(topology: Topology) -> Iterator[Finding]:
+    """Reject link names that Talos or Kubernetes uses, and kernel-style names for ports selected by hardware."""
     for loc, _, name, link in _links(topology):
-        if name in _MADE_BY_OTHERS:
-            yield Finding.at(loc, name, "is a link that Talos or Kubernetes makes", "take another name")
-        elif link.port and re.fullmatch(_KERNELS, name):
-            cure = "call it by its purpose, such as storage"
+        if name in _RESERVED_NAMES:
+            yield Finding.at(loc, name, "is a link that Talos or Kubernetes creates", "use another name")
+        elif link.port and re.fullmatch(_KERNEL_NAME, name):
+            cure = "name it after its purpose, such as storage"
             yield Finding.at(loc, name, "is a name that the kernel may give to another port", cure)
 
 
-def ports_have_one_use(topology: Topology) -> Iterator[Finding]:
-    """A port is a link by itself, or in one bond, or in one bridge."""
+def check_port_reuse(topology: Topology) -> Iterator[Finding]:
+    """Reject a port that is used twice. A port is either its own link, or a member of one bond or bridge."""
     for index, node in enumerate(topology.nodes):
-        used = dict(_of_the_own_link(topology, node)) if node.other_links else {}
-        own = topology.interface_of(node)
+        used = dict(_primary_ports(topology, node)) if node.other_links else {}
+        primary = topology.interface_of(node)
         for name, link in node.other_links.items():
-            if name == own:
+            if name == primary:
                 continue
             for port, place, shown in _ports(name, link):
                 if port in used and used[port] != name:
-                    message = f"is a port of {used[port]} already"
-                    yield Finding.at(("nodes", index, "otherLinks", name, *place), shown, message, "name another port")
+                    message = f"is already used by {used[port]}"
+                    yield Finding.at(("nodes", index, "otherLinks", name, *place), shown, message, "use another port")
                 used.setdefault(port, name)
 
 
-def bridges_have_links_without_addresses(topology: Topology) -> Iterator[Finding]:
-    """What is plugged into a bridge has the name of the kernel, and its address is the bridge's."""
+def check_bridge_ports(topology: Topology) -> Iterator[Finding]:
+    """Require bridge ports to use kernel names and to have no addresses of their own."""
     for loc, node, name, link in _links(topology):
-        for at, port in enumerate(link.bridge.ports if link.bridge else ()):
-            other, place = node.other_links.get(port), (*loc, "bridge", "ports", at)
+        for position, port in enumerate(link.bridge.ports if link.bridge else ()):
+            other, place = node.other_links.get(port), (*loc, "bridge", "ports", position)
             if port == name:
-                yield Finding.at(place, port, "is the bridge itself", "name its ports")
+                yield Finding.at(place, port, "is the bridge itself", "list only its member ports")
             elif other and other.port:
-                message = "is selected by port here, and a bridge wants the kernel's name"
-                yield Finding.at(place, port, message, "name it as talosctl get links shows it")
+                message = "is selected by hardware, but a bridge port needs its kernel name"
+                yield Finding.at(place, port, message, "use the name shown by talosctl get links")
             elif other and (other.addresses or other.dhcp):
-                message = "has addresses of its own, which a port of a bridge does not answer at"
-                yield Finding.at(place, port, message, f"give them to {name}")
+                message = "has its own addresses, which do not work on a bridge port"
+                yield Finding.at(place, port, message, f"move them to {name}")
 
 
-def other_addresses_are_free(topology: Topology) -> Iterator[Finding]:
-    """An address is one machine's, in a network that is neither the nodes' nor the pods' nor the services'."""
-    seen, networks = dict[object, str](), topology.network
-    inside = [("nodes", each) for each in networks.nodes]
-    inside += [("pods", each) for each in networks.pod_subnets]
-    inside += [("services", each) for each in networks.service_subnets]
+def check_link_addresses(topology: Topology) -> Iterator[Finding]:
+    """Require unique addresses, and keep addresses and routes out of the node, pod and service networks."""
+    owners, networks = dict[object, str](), topology.network
+    reserved = [("node network", subnet) for subnet in networks.nodes]
+    reserved += [("pod subnet", subnet) for subnet in networks.pod_subnets]
+    reserved += [("service subnet", subnet) for subnet in networks.service_subnets]
     for loc, node, address in _addresses(topology):
-        taken = next(((whose, each) for whose, each in inside if overlap(each, address.network)), None)
-        if taken is not None:
-            message = f"of {node.name} shares a network with the {taken[0]}, which have {taken[1]}"
-            yield Finding.at(loc, address, message, "give it an address of another network")
-        elif seen.get(address.ip, node.name) != node.name and not address.ip.is_link_local:
-            message = f"of {node.name} is also an address of {seen[address.ip]}"
-            yield Finding.at(loc, address, message, "give every machine addresses of its own")
-        seen.setdefault(address.ip, node.name)
-    for loc, to in _destinations(topology):
-        for whose, each in inside:
-            if overlap(each, to):
-                cure = "name the networks behind the router alone"
-                yield Finding.at(loc, to, f"shares addresses with the {whose}, which have {each}", cure)
+        conflict = next((f"{label} {subnet}" for label, subnet in reserved if overlap(subnet, address.network)), None)
+        if conflict is not None:
+            message = f"({node.name}) overlaps the {conflict}"
+            yield Finding.at(loc, address, message, "use an address in another network")
+        elif owners.get(address.ip, node.name) != node.name and not address.ip.is_link_local:
+            message = f"({node.name}) is also an address of {owners[address.ip]}"
+            yield Finding.at(loc, address, message, "give each node its own addresses")
+        owners.setdefault(address.ip, node.name)
+    for loc, destination in _destinations(topology):
+        for label, subnet in reserved:
+            if overlap(subnet, destination):
+                cure = "route only the networks behind the gateway"
+                yield Finding.at(loc, destination, f"overlaps the {label} {subnet}", cure)
 
 
-def _of_the_own_link(topology: Topology, node: Node) -> Iterator[tuple[str, str]]:
-    """The ports of the link of the node's address, each with the name of that link."""
+def _primary_ports(topology: Topology, node: Node) -> Iterator[tuple[str, str]]:
+    """Yield the ports of the primary link, each with that link's name."""
     name, link = topology.interface_of(node), topology.link_of(node)
     if link and link.bond:
         yield from ((port, link.name) for port in link.bond.members)
@@ -117,11 +117,11 @@ def _of_the_own_link(topology: Topology, node: Node) -> Iterator[tuple[str, str]
 
 
 def _ports(name: str, link: OtherLink) -> Iterator[tuple[str, Path, str]]:
-    """What a link is made of: each port as it is told from others, its place in the link, and how it is written."""
+    """Yield each port of a link: its comparison key, its path within the link, and its value as written."""
     if link.bond:
-        yield from ((each, ("bond", "members", at), each) for at, each in enumerate(link.bond.members))
+        yield from ((port, ("bond", "members", position), port) for position, port in enumerate(link.bond.members))
     elif link.bridge:
-        yield from ((each, ("bridge", "ports", at), each) for at, each in enumerate(link.bridge.ports))
+        yield from ((port, ("bridge", "ports", position), port) for position, port in enumerate(link.bridge.ports))
     elif link.port:
         if link.port.mac:
             yield link.port.mac.lower(), ("port", "mac"), link.port.mac
@@ -136,19 +136,21 @@ def _links(topology: Topology) -> Iterator[tuple[Path, Node, str, OtherLink]]:
 
 
 def _addresses(topology: Topology) -> Iterator[tuple[Path, Node, IPv4Interface | IPv6Interface]]:
-    """Those of links and of their VLANs, but for dummy links: many machines may have one address there."""
+    """Yield the addresses of links and VLANs, except dummy links, where many nodes may share an address."""
     for loc, node, _, link in _links(topology):
-        for place, each in _parts(loc, link) if not link.dummy else ():
-            yield from (((*place, "addresses", at), node, address) for at, address in enumerate(each.addresses))
+        for place, part in _link_and_vlans(loc, link) if not link.dummy else ():
+            yield from (
+                ((*place, "addresses", position), node, address) for position, address in enumerate(part.addresses)
+            )
 
 
 def _destinations(topology: Topology) -> Iterator[tuple[Path, AnyNetwork]]:
     for loc, _, _, link in _links(topology):
-        for place, each in _parts(loc, link):
-            yield from (((*place, "routes", at, "to"), route.to) for at, route in enumerate(each.routes))
+        for place, part in _link_and_vlans(loc, link):
+            yield from (((*place, "routes", position, "to"), route.to) for position, route in enumerate(part.routes))
 
 
-def _parts(loc: Path, link: OtherLink) -> Iterator[tuple[Path, Addressed]]:
-    """A link and its VLANs, each with its place."""
+def _link_and_vlans(loc: Path, link: OtherLink) -> Iterator[tuple[Path, Addressed]]:
+    """Yield a link and its VLANs, each with its path."""
     yield loc, link
-    yield from (((*loc, "vlans", at), vlan) for at, vlan in enumerate(link.vlans))
+    yield from (((*loc, "vlans", position), vlan) for position, vlan in enumerate(link.vlans))

@@ -1,4 +1,4 @@
-"""What a rule is: a named function that looks at a whole model and says what does not go together."""
+"""A rule: a function that checks the relations between values in a parsed model."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ M = TypeVar("M")
 
 @dataclass(frozen=True)
 class Rule(Generic[M]):
-    """A check of a model, such as a topology, and how it is taken."""
+    """A validation function for a model such as a topology, and the conditions for running it."""
 
     check: Callable[[M], Iterator[Finding]]
     warning: bool = False
-    """Whether what it finds is a warning instead of a fault."""
+    """Whether the findings are warnings rather than errors."""
     reads: tuple[Path, ...] = ()
-    """Parts of the file it needs whole: it is left out where one of them is faulty already. ``*`` is any entry."""
+    """The paths that the rule depends on. It is skipped if any of them is invalid. ``*`` matches any entry."""

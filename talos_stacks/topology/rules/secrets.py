@@ -1,4 +1,4 @@
-"""Where machine secrets come from."""
+"""Validation rules for the source of the machine secrets."""
 
 from collections.abc import Iterator
 
@@ -6,15 +6,15 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.topology.topology import Topology
 
 
-def secrets_have_one_source(topology: Topology) -> Iterator[Finding]:
-    """Machine secrets are generated or imported, never both and never neither.
+def check_secrets_source(topology: Topology) -> Iterator[Finding]:
+    """Require machine secrets to be either generated or imported.
 
-    What was rotated says nothing of it: without anything else they were generated.
+    A section with only ``rotations`` is valid, and means that the secrets were generated.
     """
     secrets = topology.secrets
     if secrets.generate and secrets.import_from is not None:
-        cure = "leave generate out to import them, or importFrom out to generate them"
-        yield Finding.at(("secrets", "importFrom"), secrets.import_from, "is given, and generate is true as well", cure)
+        cure = "remove generate to import the secrets, or remove importFrom to generate them"
+        yield Finding.at(("secrets", "importFrom"), secrets.import_from, "conflicts with generate: true", cure)
     if not secrets.generate and secrets.import_from is None and not secrets.rotations:
-        cure = "write generate: true, or importFrom with the path of a secrets.yaml"
-        yield Finding.at(("secrets",), NOTHING, "names no source", cure)
+        cure = "set generate: true, or set importFrom to the path of a secrets.yaml"
+        yield Finding.at(("secrets",), NOTHING, "has no source", cure)

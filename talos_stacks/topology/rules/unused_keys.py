@@ -1,4 +1,4 @@
-"""Keys that do nothing as the rest of the file is."""
+"""Warn about keys that have no effect, given the rest of the stack file."""
 
 from collections.abc import Iterator
 
@@ -6,16 +6,16 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.topology.topology import Topology
 
 
-def opened_ports_are_of_a_firewall(topology: Topology) -> Iterator[Finding]:
-    """Without a firewall, or security groups that the stack makes, every port is open."""
+def check_unused_cni_ports(topology: Topology) -> Iterator[Finding]:
+    """Warn about CNI ports when no firewall or security group blocks any port."""
     if topology.network.cni_ports and not (topology.firewall or topology.platform.has_security_groups):
-        message = "does nothing: it opens ports of a firewall, and this stack has none"
-        yield Finding.at(("network", "cniPorts"), NOTHING, message, "add firewall, or take it out")
+        message = "has no effect, because the stack has no firewall to open these ports in"
+        yield Finding.at(("network", "cniPorts"), NOTHING, message, "add firewall, or remove this key")
 
 
-def pods_that_stay_have_no_timeout(topology: Topology) -> Iterator[Finding]:
-    """Where no pods are moved away, none can be late."""
+def check_unused_on_timeout(topology: Topology) -> Iterator[Finding]:
+    """Warn about ``onTimeout`` when draining is disabled."""
     drain = topology.rollout.drain
     if not drain.timeout and "on_timeout" in drain.model_fields_set:
-        message = "does nothing: with timeout 0 no pods are moved away"
-        yield Finding.at(("rollout", "drain", "onTimeout"), drain.on_timeout, message, "take it out")
+        message = "has no effect, because timeout 0 skips the drain"
+        yield Finding.at(("rollout", "drain", "onTimeout"), drain.on_timeout, message, "remove it")

@@ -1,4 +1,4 @@
-"""Versions that go together."""
+"""Validation rules for version compatibility."""
 
 from collections.abc import Iterator
 
@@ -8,60 +8,58 @@ from talos_stacks.topology.topology import Topology
 from talos_stacks.versions import Version
 
 
-def talos_is_supported(topology: Topology) -> Iterator[Finding]:
-    """Each Talos version is one whose limits are known here."""
+def check_talos_version(topology: Topology) -> Iterator[Finding]:
+    """Require every Talos version to be in the compatibility table."""
     for place, talos in _releases(topology):
         if talos.contract not in SUPPORT:
-            message = f"is not a Talos version this program knows ({OLDEST_TALOS} to {NEWEST_TALOS})"
-            yield Finding.at(place, talos, message, "choose one of those, or extend talos_stacks/compatibility.py")
+            message = f"is not a supported Talos version ({OLDEST_TALOS} to {NEWEST_TALOS})"
+            yield Finding.at(place, talos, message, "use one of those, or upgrade talos-stacks for a newer Talos")
 
 
-def kubernetes_is_supported(topology: Topology) -> Iterator[Finding]:
-    """The Kubernetes version is one that each Talos version supports."""
+def check_kubernetes_version(topology: Topology) -> Iterator[Finding]:
+    """Require every Talos version to support the Kubernetes version."""
     kubernetes = topology.versions.kubernetes
     for talos in sorted({talos for _, talos in _releases(topology)}):
         support = SUPPORT.get(talos.contract)
         if support and not support.kubernetes_from <= kubernetes.contract <= support.kubernetes_to:
             allowed = f"{support.kubernetes_from} to {support.kubernetes_to}"
-            message = f"does not run on Talos {talos}, which supports Kubernetes {allowed}"
-            yield Finding.at(("versions", "kubernetes"), kubernetes, message, f"choose a version from {allowed}")
+            message = f"is not supported by Talos {talos}"
+            yield Finding.at(("versions", "kubernetes"), kubernetes, message, f"use a version from {allowed}")
 
 
-def images_are_not_behind(topology: Topology) -> Iterator[Finding]:
-    """What a whole cluster can do follows from versions.talos, so no machine runs an older one."""
+def check_image_versions(topology: Topology) -> Iterator[Finding]:
+    """Reject an image older than ``versions.talos``, which determines the features of the whole cluster."""
     oldest = topology.versions.talos
     for place, talos in _releases(topology):
         if talos < oldest:
-            cure = f"write {talos} there, and {oldest} in the other images"
-            yield Finding.at(place, talos, f"is older than versions.talos, which is {oldest}", cure)
+            cure = f"set versions.talos to {talos}, and set talos to {oldest} in the other images"
+            yield Finding.at(place, talos, f"is older than versions.talos ({oldest})", cure)
 
 
 def _releases(topology: Topology) -> Iterator[tuple[Path, Version]]:
-    """Every Talos version with its place."""
+    """Yield every Talos version in the stack file, with its path."""
     yield ("versions", "talos"), topology.versions.talos
     for name, image in topology.images.items():
         if image.talos:
             yield ("images", name, "talos"), image.talos
 
 
-def contract_is_not_ahead(topology: Topology) -> Iterator[Finding]:
-    """The configuration is not written for a newer Talos than the one that reads it."""
+def check_contract(topology: Topology) -> Iterator[Finding]:
+    """Require a supported contract that is not newer than the Talos version that reads the config."""
     talos, contract = topology.versions.talos, topology.versions.contract
     if contract > talos.contract:
-        message = f"is ahead of Talos {talos}, which takes contracts {OLDEST_CONTRACT} to {talos.contract}"
-        cure = f"write {talos.contract} or, in a cluster that was created with an older one, that"
+        message = f"is newer than Talos {talos}, which supports contracts {OLDEST_CONTRACT} to {talos.contract}"
+        cure = f"use {talos.contract}, or the older contract that the cluster was created with"
         yield Finding.at(("versions", "contract"), contract, message, cure)
     if contract < OLDEST_CONTRACT:
-        cure = "write the Talos minor version the cluster was created with"
+        cure = "use the Talos minor version that the cluster was created with"
         yield Finding.at(("versions", "contract"), contract, f"is older than {OLDEST_CONTRACT}", cure)
 
 
-def encryption_has_its_steps(topology: Topology) -> Iterator[Finding]:
-    """Before Talos 1.14 an API server that has a key writes with it."""
-    how, talos = topology.api_server.encryption, topology.versions.talos
-    if how == "reads" and not topology.versions.encryption_in_steps:
-        message = (
-            f"needs Talos {ENCRYPTION_IN_STEPS}, and this is {talos}, whose API servers write with every key they have"
-        )
-        cure = "write none; or writes, in a quiet time (docs/kubeadm.md, Encryption at rest)"
-        yield Finding.at(("apiServer", "encryption"), how, message, cure)
+def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
+    """Reject read-only encryption before Talos 1.14, where an API server always encrypts with a key that it has."""
+    mode, talos = topology.api_server.encryption, topology.versions.talos
+    if mode == "reads" and not topology.versions.encryption_in_steps:
+        message = f"requires Talos {ENCRYPTION_IN_STEPS}; on {talos}, an API server with a key always encrypts with it"
+        cure = "use none, or switch to writes during a quiet period (docs/kubeadm.md, Encryption at rest)"
+        yield Finding.at(("apiServer", "encryption"), mode, message, cure)

@@ -1,6 +1,6 @@
-"""Reads `Pulumi.<stack>.yaml` for all rooms: what the engine hands to the program, and the line of each value.
+"""Read ``Pulumi.<stack>.yaml`` the way Pulumi does, and keep the line number of each value.
 
-It needs no engine, credentials or passphrase: what is encrypted stays so, a map with the one key `secure`.
+No Pulumi CLI, credentials or passphrase are needed. Encrypted values stay encrypted, as maps with the key ``secure``.
 """
 
 from talos_stacks.topology.stackfile.reading import (

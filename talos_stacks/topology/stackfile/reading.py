@@ -1,4 +1,4 @@
-"""From the file to its keys and values; a file that the engine would not read is refused with the line."""
+"""Read a stack file's keys and values. A file that Pulumi could not read is rejected with a line number."""
 
 import os
 import re
@@ -18,80 +18,79 @@ from talos_stacks.topology.stackfile.values import Reader, keys_of
 
 CLUSTER = f"{PROJECT}:cluster"
 PARTS: Mapping[str, findings.Path] = {"cluster": (), "foundation": ("foundation",)}
-"""The keys of the project that describe something, with the beginning of the places in each."""
+"""The project's top-level config keys, each with the prefix of the finding paths inside it."""
 KEYS = ("config", "environment", "secretsprovider", "encryptedkey", "encryptionsalt")
-"""What the engine reads of a stack file."""
+"""The top-level keys that Pulumi reads from a stack file."""
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
-"""What the engine takes for the name of a stack."""
+"""The stack names that Pulumi accepts."""
 
 
 class StackFileError(FindingsError):
-    """A file that cannot be read as a stack file; `line` counts from 1."""
+    """A file cannot be read as a stack file. ``line`` starts at 1."""
 
-    def __init__(self, file: str, line: int | None, message: str, cure: str = "correct the file") -> None:
-        """`message` follows the place."""
+    def __init__(self, file: str, line: int | None, message: str, cure: str = "fix the file") -> None:
         super().__init__([Finding(Place(file, line), message, cure)])
 
 
 class NoStackError(Exception):
-    """There is no stack of that name."""
+    """No stack has the given name."""
 
 
 @dataclass(frozen=True)
 class Written:
-    """What a stack file says."""
+    """The contents of a stack file."""
 
     name: str
     path: Path
     config: Mapping[str, Any] = field(repr=False)
-    """The project's keys without its name, and those of other projects under their own. `cluster` may be missing."""
+    """Config values. This project's keys have no prefix, and other projects' do. ``cluster`` may be missing."""
     misread: tuple[Finding, ...]
-    """Values of the cluster and the foundation that the engine takes for something else than is written."""
+    """Cluster and foundation values that Pulumi interprets differently from how they look."""
     lines: Mapping[findings.Path, int] = field(repr=False)
-    """The lines of the file's own keys, of the keys of `config` with their project, and of the values in `PARTS`."""
+    """The line numbers of the top-level keys, of the prefixed ``config`` keys, and of the values in ``PARTS``."""
     top: tuple[str, ...]
-    """The file's own keys, `config` among them."""
+    """The file's top-level keys, including ``config``."""
 
 
 def names(folder: Path) -> tuple[str, ...]:
-    """The names of the stacks that have a file in a folder."""
-    found = (path.name.removeprefix("Pulumi.").removesuffix(".yaml") for path in folder.glob("Pulumi.*.yaml"))
-    return tuple(sorted(filter(None, found)))
+    """Return the names of the stacks that have a file in a directory."""
+    stacks = (path.name.removeprefix("Pulumi.").removesuffix(".yaml") for path in folder.glob("Pulumi.*.yaml"))
+    return tuple(sorted(filter(None, stacks)))
 
 
 def path_of(name: str, folder: Path) -> Path:
-    """The path of `Pulumi.<name>.yaml` in a folder; raises NoStackError where there is none."""
+    """Return the path of ``Pulumi.<name>.yaml`` in a directory. Raise NoStackError if it does not exist."""
     path = folder / f"Pulumi.{name}.yaml"
     if "/" in name or not os.path.lexists(path):
-        raise NoStackError(f"there is no stack {name} in {folder}; there are: {', '.join(names(folder)) or 'none'}")
+        raise NoStackError(f"no stack {name} in {folder}; available stacks: {', '.join(names(folder)) or 'none'}")
     return path
 
 
 def read(name: str, folder: Path) -> Written:
-    """Read the file of a stack; raises NoStackError, or StackFileError where it is no stack file."""
+    """Read a stack's file. Raise NoStackError if it is missing, or StackFileError if it is invalid."""
     path = path_of(name, folder)
     if not _NAME.fullmatch(name):
-        raise StackFileError(path.name, None, f"{name!r} is not a stack name: use letters, digits, -, _ and .")
+        raise StackFileError(path.name, None, f"{name!r} is not a valid stack name: use letters, digits, -, _ and .")
     try:
         if not path.is_file():
-            raise StackFileError(path.name, None, _no_file(path), "put the file itself there")
+            raise StackFileError(path.name, None, _describe_non_file(path), "replace it with a regular file")
         return _read(name, path)
     except OSError as error:
         raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", "make it readable") from None
     except ConfigError as error:
         (problem,) = error.problems
-        raise StackFileError(path.name, problem.line, f"is not YAML: {problem.message}") from None
+        raise StackFileError(path.name, problem.line, f"is not valid YAML: {problem.message}") from None
 
 
-def _no_file(path: Path) -> str:
+def _describe_non_file(path: Path) -> str:
     if path.is_symlink() and not path.exists():
-        return f"is a link to {path.readlink()}, which is not there"
-    return "is a folder, not a file" if path.is_dir() else "is not a regular file"
+        return f"is a broken link to {path.readlink()}"
+    return "is a directory, not a file" if path.is_dir() else "is not a regular file"
 
 
 def _read(name: str, path: Path) -> Written:
-    top = _top(path)
-    keys = _keys(path, top)
+    top = _top_level_entries(path)
+    keys = _config_entries(path, top)
     parts = Reader()
     config = {
         key: parts.value(entry, PARTS[key]) if key in PARTS else Reader().value(entry) for key, entry in keys.items()
@@ -110,42 +109,42 @@ def _read(name: str, path: Path) -> Written:
     )
 
 
-def _top(path: Path) -> dict[str, Entry]:
-    """The keys of the file and what is under each."""
+def _top_level_entries(path: Path) -> dict[str, Entry]:
+    """Return the file's top-level keys and their values."""
     try:
         documents = roots(path.read_text(encoding="utf-8-sig"))
     except UnicodeDecodeError:
         raise StackFileError(path.name, None, "is not UTF-8 text") from None
     root = documents[0] if documents else None
     if root is None or not isinstance(root.node, MappingNode):
-        raise StackFileError(path.name, None, "holds no configuration: it must be a map with the key config")
+        raise StackFileError(path.name, None, "has no configuration: it must be a map with the key config")
     if len(documents) > 1:
         line = documents[1].line
-        raise StackFileError(path.name, line, "a second document begins here, which nobody reads", "take it out")
+        raise StackFileError(path.name, line, "starts a second YAML document, which Pulumi ignores", "remove it")
     return {name: entry for name, (entry, _) in keys_of(root, root.node).items()}
 
 
-def _keys(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:
-    """The project's keys without its name, `cluster` among them; those of other projects under their own."""
+def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:
+    """Return the entries under ``config``, with this project's prefix removed from their keys."""
     config = top.get("config")
     if config is not None and (config.text or config.items):
         raise StackFileError(path.name, config.line, "config must be a map of keys and values")
-    found: dict[str, Entry] = {}
+    entries: dict[str, Entry] = {}
     for child in config.keys if config else ():
         key = str(child.path[-1]).replace(":config:", ":").removeprefix(f"{PROJECT}:")
-        if key in found:
-            raise ConfigError(Problem(f"the key {PROJECT}:{key} is there twice", line=child.line))
-        found[key] = child
-    return found
+        if key in entries:
+            raise ConfigError(Problem(f"duplicate key {PROJECT}:{key}", line=child.line))
+        entries[key] = child
+    return entries
 
 
 def without_cluster(written: Written) -> StackFileError:
-    """What is to be said of a file that has no topology."""
+    """Return the error for a stack file that defines no cluster."""
     if "config" not in written.top:
-        near = nearest("config", written.top)
-        return StackFileError(written.path.name, None, f"has no key config{f'; {near} is none' if near else ''}")
+        typo = nearest("config", written.top)
+        cure = f"rename {typo} to config" if typo else "add it"
+        return StackFileError(written.path.name, None, "has no key config", cure)
     lines = {str(path[0]): line for path, line in written.lines.items() if ":" in str(path[0])}
-    near = nearest(CLUSTER, lines)
-    guess = f", and {near} is a key that nothing reads" if near else ""
-    cure = f"write {CLUSTER}{f' instead of {near}' if near else ', with the topology below it'}"
-    return StackFileError(written.path.name, lines.get(near), f"has no key {CLUSTER}{guess}", cure)
+    typo = nearest(CLUSTER, lines)
+    cure = f"rename the unused key {typo} to {CLUSTER}" if typo else "add it, with the topology below it"
+    return StackFileError(written.path.name, lines.get(typo), f"has no key {CLUSTER}", cure)

@@ -1,4 +1,4 @@
-# nodes[1].address: 10.3.0.12 of cp-02 is outside of 10.2.0.0/24, the network of its zone dc2; correct the address or the zone
+# nodes[1].address: 10.3.0.12 (cp-02) is outside 10.2.0.0/24, the network of its zone dc2; fix the address or the zone
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].address: 192.168.2.131 of worker-01 is outside of the node network 192.168.1.0/24; correct the address, or add its network to network.nodes
+# nodes[1].address: 192.168.2.131 (worker-01) is outside the node network 192.168.1.0/24; fix the address, or add its network to network.nodes
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[2].address: 192.168.1.121 is also the address of cp-01; give every node an address of its own
+# nodes[2].address: 192.168.1.121 is also the address of cp-01; give each node its own address
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].address: 192.168.1.131/24 is not an IP address; write an address alone, such as 192.168.1.121, without a prefix length
+# nodes[1].address: 192.168.1.131/24 is not a valid IP address; use an address without a prefix length, such as 192.168.1.121
 config:
   talos-stacks:cluster:
     name: demo

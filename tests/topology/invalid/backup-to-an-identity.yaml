@@ -1,5 +1,5 @@
-# imageFactory: a text with a secret in it is not an https:// URL; write it as https://host or https://host:port
-# backup.recipients[0]: a text with a secret in it is not an age recipient; write one such as age1..., which `talos-stacks etcd key` prints
+# imageFactory: a string that contains a secret is not an https:// URL; use https://host or https://host:port
+# backup.recipients[0]: a string that contains a secret is not an age recipient; use a public key that starts with age1, as `talos-stacks etcd key` prints it
 config:
   talos-stacks:cluster:
     name: demo

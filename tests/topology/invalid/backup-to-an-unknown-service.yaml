@@ -1,4 +1,4 @@
-# backup.to: gs://bucket is not a place for snapshots; write a folder, or s3://bucket/prefix
+# backup.to: gs://bucket is not a snapshot location; use a directory or s3://bucket/prefix
 config:
   talos-stacks:cluster:
     name: demo

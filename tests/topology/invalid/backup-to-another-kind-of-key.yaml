@@ -1,4 +1,4 @@
-# backup.recipients[0]: "ssh-ed25519 AAAA" is not an age recipient; write one such as age1..., which `talos-stacks etcd key` prints
+# backup.recipients[0]: "ssh-ed25519 AAAA" is not an age recipient; use a public key that starts with age1, as `talos-stacks etcd key` prints it
 config:
   talos-stacks:cluster:
     name: demo

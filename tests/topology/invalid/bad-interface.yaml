@@ -1,4 +1,4 @@
-# nodes[0].interface: a-very-long-interface-name is not a network interface; write the kernel's name of it, such as eth0 or enp3s0, at most 15 characters
+# nodes[0].interface: a-very-long-interface-name is not a valid interface name; use the kernel's name, such as eth0 or enp3s0, with at most 15 characters
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.timeServers[0]: "time server" is neither a DNS name nor an IP address; write one, such as k8s.example.net or 192.168.1.1
+# network.timeServers[0]: "time server" is neither a DNS name nor an IP address; use a value such as k8s.example.net or 192.168.1.1
 config:
   talos-stacks:cluster:
     name: demo

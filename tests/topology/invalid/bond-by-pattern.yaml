@@ -1,4 +1,4 @@
-# platform.link.bond.members[0]: 0000:18:* does not select one port; write its bus path whole, as talosctl get links -o yaml shows it
+# platform.link.bond.members[0]: 0000:18:* does not identify a single port; use the full bus path, as shown by talosctl get links -o yaml
 config:
   talos-stacks:cluster:
     name: demo

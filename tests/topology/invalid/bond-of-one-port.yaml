@@ -1,4 +1,4 @@
-# platform.link.bond.members: has too few entries; give at least 2
+# platform.link.bond.members: has too few entries; list at least 2
 config:
   talos-stacks:cluster:
     name: demo

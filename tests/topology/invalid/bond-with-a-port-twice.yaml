@@ -1,4 +1,4 @@
-# platform.link.bond.members: has 0000:18:00.0 twice; write it once
+# platform.link.bond.members: lists 0000:18:00.0 twice; remove the duplicate
 config:
   talos-stacks:cluster:
     name: demo

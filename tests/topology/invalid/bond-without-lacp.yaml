@@ -1,4 +1,4 @@
-# platform.link.bond: has lacpRate in mode active-backup, which does not use LACP; leave lacpRate out, or write mode: 802.3ad
+# platform.link.bond: sets lacpRate, but mode active-backup does not use LACP; remove lacpRate, or set mode: 802.3ad
 config:
   talos-stacks:cluster:
     name: demo

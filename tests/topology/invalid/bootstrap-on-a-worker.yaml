@@ -1,4 +1,4 @@
-# bootstrapNode: worker-01 is a worker, and etcd starts on a control plane; name cp-01
+# bootstrapNode: worker-01 is a worker, so it cannot bootstrap etcd; use cp-01
 config:
   talos-stacks:cluster:
     name: demo

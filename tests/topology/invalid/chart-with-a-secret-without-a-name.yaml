@@ -1,4 +1,4 @@
-# manifests.charts.csi.values.env[0].key: asks for a secret that cannot be a configuration key; write secret("name"), with letters, digits, - and _ in the name
+# manifests.charts.csi.values.env[0].key: refers to a secret whose name is not a valid config key; use secret("name"), with only letters, digits, - and _ in the name
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.imageFormat: raw.xz is an image that Proxmox cannot unpack; write qcow2 or raw; the Image Factory has both
+# platform.imageFormat: raw.xz is compressed, and Proxmox cannot unpack it; use qcow2 or raw; the Image Factory has both
 config:
   talos-stacks:cluster:
     name: demo

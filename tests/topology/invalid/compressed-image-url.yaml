@@ -1,4 +1,4 @@
-# platform.imageUrl: is not a key here; take it out: images come from imageFactory by their schematic, in platform.imageFormat, which is never .xz
+# platform.imageUrl: unknown key; remove it: images are downloaded from imageFactory by schematic, in platform.imageFormat (never .xz)
 config:
   talos-stacks:cluster:
     name: demo

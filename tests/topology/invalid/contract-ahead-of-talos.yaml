@@ -1,4 +1,4 @@
-# versions.contract: v1.12 is ahead of Talos v1.11.6, which takes contracts v1.0 to v1.11; write v1.11 or, in a cluster that was created with an older one, that
+# versions.contract: v1.12 is newer than Talos v1.11.6, which supports contracts v1.0 to v1.11; use v1.11, or the older contract that the cluster was created with
 config:
   talos-stacks:cluster:
     name: demo

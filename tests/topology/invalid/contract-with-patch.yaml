@@ -1,4 +1,4 @@
-# versions.contract: v1.13.0 is not a contract; write it as vMAJOR.MINOR, such as v1.13
+# versions.contract: v1.13.0 is not a valid contract; use vMAJOR.MINOR, such as v1.13
 config:
   talos-stacks:cluster:
     name: demo

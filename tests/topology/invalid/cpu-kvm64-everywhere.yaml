@@ -1,4 +1,4 @@
-# platform.cpu: kvm64 is a CPU that Talos cannot boot on (it needs x86-64-v2); write x86-64-v2-AES or host
+# platform.cpu: kvm64 cannot boot Talos, which requires x86-64-v2; use x86-64-v2-AES or host
 config:
   talos-stacks:cluster:
     name: demo

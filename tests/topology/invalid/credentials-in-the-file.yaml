@@ -1,4 +1,4 @@
-# platform.apiToken: is not a key here; take it out: secrets belong in the stack's encrypted configuration (pulumi config set --secret)
+# platform.apiToken: unknown key; remove it: secrets belong in the encrypted stack config (pulumi config set --secret)
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,6 +1,6 @@
-# nodes[0].diskEncryption: has no key with which the machine opens its disk by itself; add tpm, kms or nodeID
-# nodes[1].diskEncryption.tpm: true seals a key with a TPM, and the machine has none; set tpm: true for it in the stack file, or use a key of kms, static or nodeID
-# nodes[2].diskEncryption.tpm: true seals a key with a TPM, and the image default is not for secure boot, without which Talos cannot seal it; set secureBoot: true in images.default in the stack file, or use another kind of key
+# nodes[0].diskEncryption: has no key that lets the node unlock its disks at boot; add tpm, kms or nodeID
+# nodes[1].diskEncryption.tpm: true requires a TPM, but the node has none; set tpm: true on the node in the stack file, or use a kms, static or nodeID key
+# nodes[2].diskEncryption.tpm: true requires Secure Boot to seal the key with the TPM, but image default is not a Secure Boot image; set secureBoot: true in images.default in the stack file, or use another kind of key
 config:
   talos-stacks:cluster:
     name: demo

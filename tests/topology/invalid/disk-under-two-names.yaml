@@ -1,4 +1,4 @@
-# nodes[0].disks.data: S4X1 is also the disk system of cp-01; give one disk one name
+# nodes[0].disks.data: S4X1 selects the same disk as system on cp-01; list each disk once
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,9 +1,9 @@
-# nodes[1].address: has 192.168.1.131, 192.168.1.132, which is more than one of a family; give one, or one of IPv4 and one of IPv6
-# nodes[2].address[1]: fe80::133 is link-local, and known on its own link alone; write one that is routed, such as fd00::121
-# nodes[3].address[1]: ::ffff:192.168.1.135 is an IPv4 address in the form of IPv6; write 192.168.1.135
-# nodes[7].address: is an empty list; give one, or one of IPv4 and one of IPv6
-# nodes[6].address: fd00:1::121 is also the address of cp-01; give every node an address of its own
-# nodes[5].address: fd00:2::137 of worker-05 is outside of the node network 192.168.1.0/24 or fd00:1::/64; correct the address, or add its network to network.nodes
+# nodes[1].address: has more than one value of the same IP family: 192.168.1.131, 192.168.1.132; use one value, or one IPv4 and one IPv6 value
+# nodes[2].address[1]: fe80::133 is link-local, so it is only reachable on its own link; use a routable address, such as fd00::121
+# nodes[3].address[1]: ::ffff:192.168.1.135 is an IPv4-mapped IPv6 address; use 192.168.1.135
+# nodes[7].address: is an empty list; use one value, or one IPv4 and one IPv6 value
+# nodes[6].address: fd00:1::121 is also the address of cp-01; give each node its own address
+# nodes[5].address: fd00:2::137 (worker-05) is outside the node network 192.168.1.0/24 or fd00:1::/64; fix the address, or add its network to network.nodes
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# network.serviceSubnets: has fd10:2::/64, 10.97.0.0/16, and the nodes' first addresses are IPv4; give one IPv4 network, or one of IPv4 and one of IPv6 after it
-# network.serviceSubnets[0]: fd10:2::/64 is too large for kube-apiserver; give it a prefix length from /108 to /125
+# network.serviceSubnets: has fd10:2::/64, 10.97.0.0/16, but the nodes' first addresses are IPv4; use one IPv4 network, optionally followed by one IPv6 network
+# network.serviceSubnets[0]: fd10:2::/64 is too large for kube-apiserver; use a prefix length from /108 to /125
 config:
   talos-stacks:cluster:
     name: demo

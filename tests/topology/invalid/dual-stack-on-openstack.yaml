@@ -1,6 +1,6 @@
-# network.nodes: has 2 networks of IPv6, and the servers are made on one subnet; put all servers into one: it can span availability zones
-# network.nodes[2]: fd00:21::/125 is too small for a subnet that is made here, where the cloud takes addresses too; take a /124 or a larger one
-# network.gateway: has no address in fd00:20::/64, where the router that is made needs one; add one, after that of IPv4
+# network.nodes: has 2 IPv6 networks, but all servers are created in one subnet; put all servers in one subnet, which can span availability zones
+# network.nodes[2]: fd00:21::/125 is too small for a new subnet, in which the cloud also reserves addresses; use a /124 or larger
+# network.gateway: has no address in fd00:20::/64, which the new router needs; add one after the IPv4 gateway
 config:
   talos-stacks:cluster:
     name: demo

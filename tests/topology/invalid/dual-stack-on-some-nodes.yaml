@@ -1,4 +1,4 @@
-# nodes[1].address: 192.168.1.131 of worker-01 has no IPv6 address beside it, as cp-01 and the pods have; write [192.168.1.131, its IPv6 address], or leave IPv6 out of podSubnets and serviceSubnets
+# nodes[1].address: 192.168.1.131 is the only address of worker-01, but cp-01 and the pods also have IPv6; add an IPv6 address after it, or remove IPv6 from podSubnets and serviceSubnets
 config:
   talos-stacks:cluster:
     name: demo

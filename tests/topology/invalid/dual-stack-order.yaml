@@ -1,5 +1,5 @@
-# network.podSubnets: has fd10:1::/56, 10.244.0.0/16, and the nodes' first addresses are IPv4; give one IPv4 network, or one of IPv4 and one of IPv6 after it
-# network.serviceSubnets: has fd10:2::/112, 10.97.0.0/16, and the nodes' first addresses are IPv4; give one IPv4 network, or one of IPv4 and one of IPv6 after it
+# network.podSubnets: has fd10:1::/56, 10.244.0.0/16, but the nodes' first addresses are IPv4; use one IPv4 network, optionally followed by one IPv6 network
+# network.serviceSubnets: has fd10:2::/112, 10.97.0.0/16, but the nodes' first addresses are IPv4; use one IPv4 network, optionally followed by one IPv6 network
 config:
   talos-stacks:cluster:
     name: demo

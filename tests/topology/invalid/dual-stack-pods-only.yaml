@@ -1,4 +1,4 @@
-# network.serviceSubnets: has IPv4, and podSubnets has IPv4 and IPv6; give both the same families
+# network.serviceSubnets: has IPv4, but podSubnets has IPv4 and IPv6; use the same IP families in both
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.vip: fd00:1::120 is a second VIP, and Talos v1.11.6 takes one for each interface; leave it out, or upgrade to Talos v1.12
+# network.vip: fd00:1::120 is a second VIP, but Talos v1.11.6 supports only one per interface; remove it, or upgrade to Talos v1.12
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# network.gateway: fd00:1::1 is outside of the node network 192.168.1.0/24; give a router inside it
-# network.vip: fd00:1::120 is outside of the node network 192.168.1.0/24; give a free address inside it
+# network.gateway: fd00:1::1 is outside the node network 192.168.1.0/24; use a gateway inside it
+# network.vip: fd00:1::120 is outside the node network 192.168.1.0/24; use a free address inside it
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.vip: fd00:1::120 is IPv6, and the control plane cp-01 has no address of that family; give cp-01 one, or leave this VIP out
+# network.vip: fd00:1::120 is IPv6, but control plane node cp-01 has no IPv6 address; give cp-01 one, or remove this VIP
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network: is empty, not a mapping; write its keys below it
+# network: is empty, not a mapping; indent its keys below it
 config:
   talos-stacks:cluster:
     name: demo

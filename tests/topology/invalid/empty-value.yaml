@@ -1,6 +1,6 @@
-# platform.host: is empty; give it, such as pve
-# nodes[0].cores: is empty; give it, such as 4
-# nodes[0].diskSize: is empty; give it, or leave it out
+# platform.host: is empty; set a value such as pve
+# nodes[0].cores: is empty; set a value such as 4
+# nodes[0].diskSize: is empty; set a value, or remove the key
 config:
   talos-stacks:cluster:
     name: demo

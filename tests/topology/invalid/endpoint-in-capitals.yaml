@@ -1,4 +1,4 @@
-# endpoint: HTTPS://k8s.example.net:6443 is not an https:// URL; write it as https://host:6443
+# endpoint: HTTPS://k8s.example.net:6443 is not an https:// URL; use the form https://host:6443
 config:
   talos-stacks:cluster:
     name: demo

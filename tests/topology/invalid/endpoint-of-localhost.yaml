@@ -1,4 +1,4 @@
-# endpoint: localhost is each machine itself; give the address that all machines reach it at
+# endpoint: localhost is a loopback address; use an address that all nodes can reach
 config:
   talos-stacks:cluster:
     name: demo

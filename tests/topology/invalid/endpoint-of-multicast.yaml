@@ -1,4 +1,4 @@
-# endpoint: https://224.0.0.5:6443 has a host that is neither a DNS name nor the IP address of a machine; write it as https://host:6443
+# endpoint: https://224.0.0.5:6443 has a host that is neither a DNS name nor a host IP address; use the form https://host:6443
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# endpoint: https://k8s.example.net:6443/api has more than a host and a port; write it as https://host:6443
+# endpoint: https://k8s.example.net:6443/api has a path, query or fragment; use the form https://host:6443
 config:
   talos-stacks:cluster:
     name: demo

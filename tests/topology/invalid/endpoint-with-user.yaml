@@ -1,4 +1,4 @@
-# endpoint: is a URL with a user in it; leave the user out; write it as https://host:6443
+# endpoint: is a URL with credentials; remove the credentials, and use the form https://host:6443
 config:
   talos-stacks:cluster:
     name: demo

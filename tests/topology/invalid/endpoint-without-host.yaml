@@ -1,4 +1,4 @@
-# endpoint: https://:6443 has no host; write it as https://host:6443
+# endpoint: https://:6443 has no host; use the form https://host:6443
 config:
   talos-stacks:cluster:
     name: demo

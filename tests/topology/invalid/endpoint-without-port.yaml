@@ -1,4 +1,4 @@
-# endpoint: https://k8s.example.net has no port; write it as https://host:6443 (a URL without one means 443, and Kubernetes listens on 6443)
+# endpoint: https://k8s.example.net has no port; use the form https://host:6443 (the default would be 443, but Kubernetes listens on 6443)
 config:
   talos-stacks:cluster:
     name: demo

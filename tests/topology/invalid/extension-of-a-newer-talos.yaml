@@ -1,4 +1,4 @@
-# images.default.extensions: siderolabs/harbor-credential-provider is not made for Talos v1.13.9; leave it out or run Talos v1.14.0 or newer
+# images.default.extensions: siderolabs/harbor-credential-provider is not available for Talos v1.13.9; remove it, or use Talos v1.14.0 or later
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# firewall.talosApi: is missing; give it, such as 192.0.2.0/24
+# firewall.talosApi: is missing; add it (example: 192.0.2.0/24)
 config:
   talos-stacks:cluster:
     name: demo

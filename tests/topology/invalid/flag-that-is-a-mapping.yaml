@@ -1,5 +1,5 @@
-# nodes[1].cores: is a list, not a whole number; write digits without quotes
-# nodes[1].tpm: is a mapping, not true or false; write true or false, without quotes
+# nodes[1].cores: is a list, not an integer; use digits only, without quotes
+# nodes[1].tpm: is a mapping, not a boolean; use true or false, without quotes
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# manifests.gitops.knownHosts: is missing, and Flux trusts no host over ssh without it; write what `ssh-keyscan` prints of the host, once you have compared it with what its owner says
+# manifests.gitops.knownHosts: is required for Flux to trust the host over SSH; add the output of `ssh-keyscan` for the host, after verifying it with the host's owner
 config:
   talos-stacks:cluster:
     name: demo

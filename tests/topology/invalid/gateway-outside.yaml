@@ -1,4 +1,4 @@
-# network.gateway: 192.168.2.1 is outside of the node network 192.168.1.0/24; give a router inside it
+# network.gateway: 192.168.2.1 is outside the node network 192.168.1.0/24; use a gateway inside it
 config:
   talos-stacks:cluster:
     name: demo

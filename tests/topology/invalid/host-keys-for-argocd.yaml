@@ -1,4 +1,4 @@
-# manifests.gitops.knownHosts: is for Flux and a repository over ssh; leave it out; Argo CD has host keys in its chart's values (configs.ssh.extraHosts)
+# manifests.gitops.knownHosts: applies only to Flux with an SSH repository; remove it; Argo CD takes host keys in its chart values (configs.ssh.extraHosts)
 config:
   talos-stacks:cluster:
     name: demo

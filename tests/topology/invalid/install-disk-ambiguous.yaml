@@ -1,4 +1,4 @@
-# nodes[0].installDisk: can select more than one disk, and Talos erases the one it takes; add busPath, serial or wwid, as talosctl get disks shows them
+# nodes[0].installDisk: may match several disks, and Talos erases the one it picks; add busPath, serial or wwid, as shown by talosctl get disks
 config:
   talos-stacks:cluster:
     name: demo

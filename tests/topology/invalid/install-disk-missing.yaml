@@ -1,4 +1,4 @@
-# nodes[0].installDisk: is missing; give it, such as {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
+# nodes[0].installDisk: is missing; add it (example: {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"})
 config:
   talos-stacks:cluster:
     name: demo

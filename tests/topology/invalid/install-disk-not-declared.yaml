@@ -1,4 +1,4 @@
-# nodes[0].installDisk: sytem is not one of this node's disks; declare it there (is it system?), or write what selects it
+# nodes[0].installDisk: sytem is not in this node's disks; add it to disks (did you mean "system"?), or use a disk selector
 config:
   talos-stacks:cluster:
     name: demo

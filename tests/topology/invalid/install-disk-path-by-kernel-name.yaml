@@ -1,4 +1,4 @@
-# nodes[0].installDisk.path: /dev/nvme0n1 is a name that another disk can have after a reboot; write its busPath, serial or wwid, or its link in /dev/disk/by-id
+# nodes[0].installDisk.path: /dev/nvme0n1 may refer to a different disk after a reboot; use its busPath, serial or wwid, or its link in /dev/disk/by-id
 config:
   talos-stacks:cluster:
     name: demo

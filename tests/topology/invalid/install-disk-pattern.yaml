@@ -1,4 +1,4 @@
-# nodes[0].installDisk: has a pattern in busPath, which can select more than one disk; write it whole
+# nodes[0].installDisk: has a wildcard in busPath, which may match several disks; use the exact value
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.cniPorts.ipip: true does not pass Talos's firewall; let the CNI use VXLAN, or leave out `firewall`
+# network.cniPorts.ipip: true cannot work with the Talos firewall, which blocks IP-in-IP; configure the CNI to use VXLAN, or remove `firewall`
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,9 +1,9 @@
-# network.podSubnets: has 10.244.0.0/16, fd00:244::/56, and the nodes' first addresses are IPv6; give one IPv6 network, or one of IPv6 and one of IPv4 after it
-# network.serviceSubnets: has 10.96.0.0/12, and the nodes' first addresses are IPv6; give one IPv6 network, or one of IPv6 and one of IPv4 after it
-# network.serviceSubnets: has IPv4, and podSubnets has IPv4 and IPv6; give both the same families
-# nodes[1].address: 192.168.1.131 is IPv4, and the first address of cp-01 is IPv6; write one of IPv6 before it
-# network.vip: 192.168.1.120 is IPv4, and the nodes' first addresses are IPv6; write one of IPv6 before it
-# nodes[2].address: fd00:1::132 of worker-02 has no IPv4 address beside it, as cp-01 and the pods have; write [fd00:1::132, its IPv4 address], or leave IPv4 out of podSubnets and serviceSubnets
+# network.podSubnets: has 10.244.0.0/16, fd00:244::/56, but the nodes' first addresses are IPv6; use one IPv6 network, optionally followed by one IPv4 network
+# network.serviceSubnets: has 10.96.0.0/12, but the nodes' first addresses are IPv6; use one IPv6 network, optionally followed by one IPv4 network
+# network.serviceSubnets: has IPv4, but podSubnets has IPv4 and IPv6; use the same IP families in both
+# nodes[1].address: 192.168.1.131 is IPv4, but the first address of cp-01 is IPv6; list an IPv6 address first
+# network.vip: 192.168.1.120 is IPv4, but the nodes' first addresses are IPv6; list an IPv6 VIP first
+# nodes[2].address: fd00:1::132 is the only address of worker-02, but cp-01 and the pods also have IPv4; add an IPv4 address after it, or remove IPv4 from podSubnets and serviceSubnets
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# network.vip: fd00:1::120 is IPv6, and the nodes' first addresses are IPv4; write one of IPv4 before it
-# network.gateway: fe80::1 is IPv6, and the nodes' first addresses are IPv4; write one of IPv4 before it
+# network.vip: fd00:1::120 is IPv6, but the nodes' first addresses are IPv4; list an IPv4 VIP first
+# network.gateway: fe80::1 is IPv6, but the nodes' first addresses are IPv4; list an IPv4 gateway first
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,6 +1,6 @@
-# network.nameservers: is missing, and the servers that Talos asks without it have IPv4 addresses; give one that is reached over IPv6
-# nodes[0].address: fd00:20::11 of cp-01 is IPv6, and this program reaches servers on OpenStack over IPv4; write one of IPv4 before it
-# network.gateway: is missing, and the servers get their route from here; give the gateway of the subnet, such as 10.0.0.1
+# network.nameservers: is required because Talos's default DNS servers are IPv4; add a DNS server with an IPv6 address
+# nodes[0].address: fd00:20::11 is IPv6, but cp-01 must be reached over IPv4 on OpenStack; list an IPv4 address first
+# network.gateway: is required for the servers' default route; set the subnet's gateway, such as 10.0.0.1
 config:
   talos-stacks:cluster:
     name: demo

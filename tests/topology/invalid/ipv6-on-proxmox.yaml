@@ -1,4 +1,4 @@
-# nodes[0].vmId: 33 is the end of fd00:1::121, and Proxmox's VM ids start at 100; give the node a vmId
+# nodes[0].vmId: 33 is the last octet of fd00:1::121, but Proxmox VM IDs start at 100; set vmId on the node
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,7 +1,7 @@
-# network.nodes: fd00:20::/64 is IPv6, and on scaleway this program gives machines IPv4 addresses alone; write one of IPv4
-# nodes[0].address: fd00:20::11 is IPv6, and on scaleway this program gives machines IPv4 addresses alone; write one of IPv4
-# nodes[1].address: fd00:20::21 is IPv6, and on scaleway this program gives machines IPv4 addresses alone; write one of IPv4
-# network.gateway: is missing, and the public gateway gets its address in the private network from here; give one that is free, such as 172.16.20.2
+# network.nodes: fd00:20::/64 is IPv6, but only IPv4 is supported for nodes on scaleway; use IPv4
+# nodes[0].address: fd00:20::11 is IPv6, but only IPv4 is supported for nodes on scaleway; use IPv4
+# nodes[1].address: fd00:20::21 is IPv6, but only IPv4 is supported for nodes on scaleway; use IPv4
+# network.gateway: is required as the public gateway's address in the private network; use a free address, such as 172.16.20.2
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,7 +1,7 @@
-# apiServer.loadBalancers[0]: 192.168.1.5 is IPv4, and the nodes have IPv6 addresses alone; give an IPv6 address
-# network.nameservers[0]: 192.168.1.1 is IPv4, and the nodes have IPv6 addresses alone; give an IPv6 address
-# network.timeServers[0]: 192.168.1.2 is IPv4, and the nodes have IPv6 addresses alone; give an IPv6 address
-# endpoint: 192.168.1.5 is IPv4, and the nodes have IPv6 addresses alone; give an IPv6 address
+# apiServer.loadBalancers[0]: 192.168.1.5 is IPv4, but the nodes have only IPv6 addresses; use an IPv6 address
+# network.nameservers[0]: 192.168.1.1 is IPv4, but the nodes have only IPv6 addresses; use an IPv6 address
+# network.timeServers[0]: 192.168.1.2 is IPv4, but the nodes have only IPv6 addresses; use an IPv6 address
+# endpoint: 192.168.1.5 is IPv4, but the nodes have only IPv6 addresses; use an IPv6 address
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nameservers: is missing, and the servers that Talos asks without it have IPv4 addresses; give one that is reached over IPv6
+# network.nameservers: is required because Talos's default DNS servers are IPv4; add a DNS server with an IPv6 address
 config:
   talos-stacks:cluster:
     name: demo

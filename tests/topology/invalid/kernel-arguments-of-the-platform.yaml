@@ -1,5 +1,5 @@
-# images.default.extraKernelArgs[0]: talos.platform=metal contradicts the image's platform, which is nocloud; take it out
-# images.default.extraKernelArgs[2]: net.ifnames=1 gives interfaces other names than eth0, by which the machine configuration calls them; take it out
+# images.default.extraKernelArgs[0]: talos.platform=metal conflicts with the image's platform nocloud; remove it
+# images.default.extraKernelArgs[2]: net.ifnames=1 renames the interfaces, but the machine config refers to eth0; remove it
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# kubeadm.nodes[1].address: 192.168.1.11 stands there twice; write each machine once
+# kubeadm.nodes[1].address: 192.168.1.11 is listed twice; list each machine once
 config:
   talos-stacks:cluster:
     name: demo

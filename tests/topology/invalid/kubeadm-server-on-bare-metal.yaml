@@ -1,4 +1,4 @@
-# kubeadm.nodes[0].server: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11 is on OpenStack, and the platform is bare-metal; leave it out: the run asks you to switch the machine off
+# kubeadm.nodes[0].server: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11 is an OpenStack server, but the platform is bare-metal; remove it: the update will ask you to power the machine off
 config:
   talos-stacks:cluster:
     name: demo

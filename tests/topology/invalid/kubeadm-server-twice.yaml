@@ -1,4 +1,4 @@
-# kubeadm.nodes[1].server: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11 is another machine's already; write the id of its own server
+# kubeadm.nodes[1].server: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11 already belongs to another machine; use this machine's server ID
 config:
   talos-stacks:cluster:
     name: demo

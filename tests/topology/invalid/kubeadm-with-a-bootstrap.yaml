@@ -1,5 +1,5 @@
-# bootstrapNode: cp-1 is for a new cluster; leave it out: the cluster under `kubeadm` lives
-# bootstrap: is for a new cluster; leave it out: the cluster under `kubeadm` lives
+# bootstrapNode: cp-1 applies only to a new cluster; remove it: the cluster in the `kubeadm` section is already running
+# bootstrap: applies only to a new cluster; remove it: the cluster in the `kubeadm` section is already running
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# secrets.rotations: gives the nodes other secrets than kubeadm's machines have; rotate them when `kubeadm` is gone
+# secrets.rotations: would give the nodes different secrets than the kubeadm machines have; rotate after removing the `kubeadm` section
 config:
   talos-stacks:cluster:
     name: demo

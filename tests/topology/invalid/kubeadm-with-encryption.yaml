@@ -1,4 +1,4 @@
-# apiServer.encryption: writes is what kubeadm's API servers could not read; write none until `kubeadm` is gone
+# apiServer.encryption: writes encrypts Secrets that the kubeadm API servers could not read; use none until you remove the `kubeadm` section
 config:
   talos-stacks:cluster:
     name: demo

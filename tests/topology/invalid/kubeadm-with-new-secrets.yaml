@@ -1,4 +1,4 @@
-# secrets.generate: true makes new CAs, with which no machine joins; write importFrom, with the PKI of the cluster
+# secrets.generate: true creates new CAs, with which no node can join; use importFrom with the cluster's PKI
 config:
   talos-stacks:cluster:
     name: demo

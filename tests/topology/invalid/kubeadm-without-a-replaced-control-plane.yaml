@@ -1,4 +1,4 @@
-# kubeadm: has no control plane that a node replaces; write `replaces: NAME` at a node with the role controlplane
+# kubeadm: has no control plane machine that a node replaces; set `replaces: NAME` on a node with the role controlplane
 config:
   talos-stacks:cluster:
     name: demo

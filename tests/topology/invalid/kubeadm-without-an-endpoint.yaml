@@ -1,4 +1,4 @@
-# endpoint: is missing, and the kubeconfigs of the cluster under `kubeadm` have one; write its controlPlaneEndpoint, such as https://k8s:6443
+# endpoint: is required because the kubeconfigs of the kubeadm cluster already use one; use its controlPlaneEndpoint, such as https://k8s:6443
 config:
   talos-stacks:cluster:
     name: demo

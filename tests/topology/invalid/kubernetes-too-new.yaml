@@ -1,4 +1,4 @@
-# versions.kubernetes: v1.37.0 does not run on Talos v1.13.2, which supports Kubernetes v1.31 to v1.36; choose a version from v1.31 to v1.36
+# versions.kubernetes: v1.37.0 is not supported by Talos v1.13.2; use a version from v1.31 to v1.36
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# versions.kubernetes: v1.30.9 does not run on Talos v1.13.9, which supports Kubernetes v1.31 to v1.36; choose a version from v1.31 to v1.36
+# versions.kubernetes: v1.30.9 is not supported by Talos v1.13.9; use a version from v1.31 to v1.36
 config:
   talos-stacks:cluster:
     name: demo

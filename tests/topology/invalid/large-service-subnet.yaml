@@ -1,4 +1,4 @@
-# network.serviceSubnets[1]: fd10:2::/64 is too large for kube-apiserver; give it a prefix length from /108 to /125
+# network.serviceSubnets[1]: fd10:2::/64 is too large for kube-apiserver; use a prefix length from /108 to /125
 config:
   talos-stacks:cluster:
     name: demo

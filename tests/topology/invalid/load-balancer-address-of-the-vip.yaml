@@ -1,4 +1,4 @@
-# apiServer.loadBalancers[0]: 10.1.0.5 is also the VIP; leave one of them out
+# apiServer.loadBalancers[0]: 10.1.0.5 is also the VIP; remove one of them
 config:
   talos-stacks:cluster:
     name: demo

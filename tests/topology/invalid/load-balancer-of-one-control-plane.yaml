@@ -1,4 +1,4 @@
-# endpoint: https://192.168.1.121:6443 is the address of cp-01 alone; give the address of a load balancer, a DNS name, or network.vip instead
+# endpoint: https://192.168.1.121:6443 points only to the node cp-01; use a load balancer address, a DNS name or network.vip instead
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# endpoint: is missing, and apiServer.loadBalancers has addresses for it; give the name that leads to them, such as https://k8s.example.net:6443
+# endpoint: is required because apiServer.loadBalancers is set; set the URL that resolves to the load balancers, such as https://k8s.example.net:6443
 config:
   talos-stacks:cluster:
     name: demo

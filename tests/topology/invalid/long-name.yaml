@@ -1,4 +1,4 @@
-# nodes[1].name: wwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwww is not a name; use at most 63 lower-case letters, digits and hyphens, with a letter or digit at both ends (RFC 1123)
+# nodes[1].name: wwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwww is not a valid name; use at most 63 lowercase letters, digits and hyphens, with no hyphen at either end (RFC 1123)
 config:
   talos-stacks:cluster:
     name: demo

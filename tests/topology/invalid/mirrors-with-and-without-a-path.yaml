@@ -1,4 +1,4 @@
-# network.registryMirrors.docker.io[1]: https://docker.example.net:5000/ has no path, and https://mirror.example.internal/v2/hub has one: containerd takes all mirrors of a registry as they are; write https://docker.example.net:5000/v2
+# network.registryMirrors.docker.io[1]: https://docker.example.net:5000/ has no path but https://mirror.example.internal/v2/hub does, so containerd appends /v2 to neither; use https://docker.example.net:5000/v2
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nodes: is missing; give it, such as 192.168.1.0/24
+# network.nodes: is missing; add it (example: 192.168.1.0/24)
 config:
   talos-stacks:cluster:
     name: demo

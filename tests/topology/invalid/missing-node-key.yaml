@@ -1,4 +1,4 @@
-# nodes[0].cores: is missing; give it, such as 4
+# nodes[0].cores: is missing; add it (example: 4)
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[2].name: worker-01 is also the name of the node with address 192.168.1.131; give every node a name of its own
+# nodes[2].name: worker-01 is also the name of the node at 192.168.1.131; give each node its own name
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nameservers[0]: 0.1.2.3 is an address no machine can have; write the address of one machine
+# network.nameservers[0]: 0.1.2.3 is a reserved, multicast or unspecified address; use the address of a single host
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nodes: 192.168.1.1/24 is not the start of a network; write 192.168.1.0/24
+# network.nodes: 192.168.1.1/24 has host bits set; use 192.168.1.0/24
 config:
   talos-stacks:cluster:
     name: demo

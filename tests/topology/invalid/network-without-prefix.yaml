@@ -1,4 +1,4 @@
-# network.nodes: 192.168.1.0 has no prefix length; write it as address and prefix length, such as 192.168.1.0/24
+# network.nodes: 192.168.1.0 has no prefix length; use CIDR notation, such as 192.168.1.0/24
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes: has no control plane; give one node, or three, the role controlplane
+# nodes: has no control plane node; give one or three nodes the role controlplane
 config:
   talos-stacks:cluster:
     name: demo

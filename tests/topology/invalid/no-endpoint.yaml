@@ -1,4 +1,4 @@
-# endpoint: is missing, and there are 3 control planes without a VIP; give network.vip, or the URL of a load balancer in front of them, such as https://k8s.example.net:6443
+# endpoint: is required for 3 control plane nodes without a VIP; set network.vip, or set this to a load balancer URL such as https://k8s.example.net:6443
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.gateway: is missing, and the VMs get their addresses from here; give the default route of the node network, such as 192.168.1.1
+# network.gateway: is required for the VMs' static addresses; set the node network's gateway, such as 192.168.1.1
 config:
   talos-stacks:cluster:
     name: demo

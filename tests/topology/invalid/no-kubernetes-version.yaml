@@ -1,4 +1,4 @@
-# versions.kubernetes: is missing; Talos v1.13.9 supports Kubernetes v1.31 to v1.36: give one
+# versions.kubernetes: is missing; set a version that Talos v1.13.9 supports: v1.31 to v1.36
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.podSubnets[0]: 10.244.0.0-10.244.255.255 is not a network; write it as address and prefix length, such as 192.168.1.0/24
+# network.podSubnets[0]: 10.244.0.0-10.244.255.255 is not a valid network; use CIDR notation, such as 192.168.1.0/24
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes: has too few entries; give at least 1
+# nodes: has too few entries; list at least 1
 config:
   talos-stacks:cluster:
     name: demo

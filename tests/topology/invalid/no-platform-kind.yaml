@@ -1,4 +1,4 @@
-# platform.kind: is missing; write one of bare-metal, openstack, proxmox, scaleway
+# platform.kind: is missing; use one of bare-metal, openstack, proxmox, scaleway
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# rollout.workersAtOnce: 0 is too small; write 1 or more
+# rollout.workersAtOnce: 0 is too small; use 1 or more
 config:
   talos-stacks:cluster:
     name: demo

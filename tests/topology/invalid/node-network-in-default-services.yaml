@@ -1,4 +1,4 @@
-# network.nodes: 10.100.0.0/24 shares addresses with 10.96.0.0/12 (the default) in network.serviceSubnets; give nodes, pods and services networks that share no address
+# network.nodes: 10.100.0.0/24 overlaps 10.96.0.0/12 (the default) in network.serviceSubnets; use separate ranges for nodes, pods and services
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nodes[0]: 192.168.1.0/24 shares addresses with 192.168.0.0/16 in network.nodes; give nodes, pods and services networks that share no address
+# network.nodes[0]: 192.168.1.0/24 overlaps 192.168.0.0/16 in network.nodes; use separate ranges for nodes, pods and services
 config:
   talos-stacks:cluster:
     name: demo

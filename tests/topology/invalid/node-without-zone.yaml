@@ -1,4 +1,4 @@
-# nodes[1].zone: worker-01 is in no zone, but the stack has zones; give it one of dc1
+# nodes[1].zone: worker-01 has no zone, but the stack has zones; use one of dc1
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nodes[1]: 169.254.0.0/16 holds addresses of 169.254.0.0/16, which are link-local; take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
+# network.nodes[1]: 169.254.0.0/16 overlaps the link-local range 169.254.0.0/16; use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nodes[1]: 127.0.0.0/24 holds addresses of 127.0.0.0/8, which are loopback; take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
+# network.nodes[1]: 127.0.0.0/24 overlaps the loopback range 127.0.0.0/8; use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,6 +1,6 @@
-# nodes[0].memory: 8GiB is text, not a whole number; write 8192: the unit is MiB, and is not written
-# nodes[0].diskSize: "40 GB" is text, not a whole number; write 40: the unit is GiB, and is not written
-# rollout.timeout: 10m is text, not a whole number; write 600: the unit is seconds, and is not written
+# nodes[0].memory: 8GiB is a string, not an integer; use 8192: the value is in MiB, without a suffix
+# nodes[0].diskSize: "40 GB" is a string, not an integer; use 40: the value is in GiB, without a suffix
+# rollout.timeout: 10m is a string, not an integer; use 600: the value is in seconds, without a suffix
 config:
   talos-stacks:cluster:
     name: demo

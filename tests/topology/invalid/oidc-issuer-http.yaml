@@ -1,4 +1,4 @@
-# apiServer.oidc.issuer: http://login.example.net is not an https:// URL; write it as https://host or https://host:port
+# apiServer.oidc.issuer: http://login.example.net is not an https:// URL; use https://host or https://host:port
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# nodes[1].port: is missing, and worker-01 is adopted; name it: `openstack port list --server ID` shows it
-# nodes[1].volumes.local.adopt: is missing: it would be a new volume, and worker-01 is adopted as it is; name that which it has (`openstack server volume list ID`), or leave it out until later
+# nodes[1].port: is required to adopt worker-01; set it to the port that `openstack port list --server ID` shows
+# nodes[1].volumes.local.adopt: is required to adopt worker-01 unchanged, or a new volume would be attached; set the existing volume's ID (`openstack server volume list ID`), or add the volume later
 config:
   talos-stacks:cluster:
     name: demo

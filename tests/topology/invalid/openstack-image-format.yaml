@@ -1,4 +1,4 @@
-# platform.imageFormat: raw.xz is not one of qcow2, raw; write one of them (is it raw?)
+# platform.imageFormat: unknown value "raw.xz"; did you mean "raw"? Valid values: qcow2, raw
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# apiServer.loadBalancers: has no addresses in network.nodes, where platform.loadBalancer makes one load balancer; give it one that is free
+# apiServer.loadBalancers: has no addresses in network.nodes, but platform.loadBalancer needs exactly one; list one free address
 config:
   talos-stacks:cluster:
     name: demo

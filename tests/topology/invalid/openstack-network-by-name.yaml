@@ -1,4 +1,4 @@
-# platform.externalNetwork: public is not an id of OpenStack; write the id that `openstack ... list` shows: a name can belong to several
+# platform.externalNetwork: public is not an OpenStack ID; use the ID that `openstack ... list` shows, because names are not unique
 config:
   talos-stacks:cluster:
     name: demo

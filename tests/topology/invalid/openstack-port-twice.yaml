@@ -1,4 +1,4 @@
-# nodes[1].port: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c14 is also the port of cp-01; give every node a port of its own
+# nodes[1].port: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c14 is also the port of cp-01; give each node its own port
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nodes: 10.20.0.8/29 is too small for a subnet that is made here, where the cloud takes addresses too; take a /28 or a larger one
+# network.nodes: 10.20.0.8/29 is too small for a new subnet, in which the cloud also reserves addresses; use a /28 or larger
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.loadBalancerPool: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c16 is there beside platform.loadBalancer, which makes another one; leave one of them out
+# platform.loadBalancerPool: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c16 conflicts with platform.loadBalancer, which creates a new load balancer; remove one of them
 config:
   talos-stacks:cluster:
     name: demo

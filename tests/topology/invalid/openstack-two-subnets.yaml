@@ -1,4 +1,4 @@
-# network.nodes: has 2 networks, and the servers are made on one subnet; put all servers into one: it can span availability zones
+# network.nodes: has 2 IPv4 networks, but all servers are created in one subnet; put all servers in one subnet, which can span availability zones
 config:
   talos-stacks:cluster:
     name: demo

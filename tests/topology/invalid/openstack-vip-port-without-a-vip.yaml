@@ -1,4 +1,4 @@
-# platform.vipPort: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c15 keeps an address that is missing; write it as network.vip, or leave the port out
+# platform.vipPort: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c15 reserves the VIP, but network.vip is not set; set network.vip, or remove this key
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[0].volumes: of cp-01 are on a control plane, and only workers mount volumes; move them to a worker
+# nodes[0].volumes: cp-01 is a control plane node, and only workers mount volumes; move them to a worker
 config:
   talos-stacks:cluster:
     name: demo

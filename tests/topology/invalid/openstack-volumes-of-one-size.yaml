@@ -1,4 +1,4 @@
-# nodes[1].volumes.logs.size: 100 GiB is also the size of data, and Talos tells volumes apart by their size; write 101, or another size
+# nodes[1].volumes.logs.size: 100 GiB is also the size of data, and Talos identifies volumes by size; use another size, such as 101
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.gateway: is missing, and the servers get their route from here; give the gateway of the subnet, such as 10.0.0.1
+# network.gateway: is required for the servers' default route; set the subnet's gateway, such as 10.0.0.1
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc1.network: 10.20.0.0/25 of dc1 is a subnet of its own, and the servers are made on one; put all servers into one: it can span availability zones
+# zones.dc1.network: 10.20.0.0/25 is a separate subnet for dc1, but all servers are created in one subnet; put all servers in one subnet, which can span availability zones
 config:
   talos-stacks:cluster:
     name: demo

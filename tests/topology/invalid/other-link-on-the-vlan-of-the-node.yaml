@@ -1,4 +1,4 @@
-# nodes[0].otherLinks.eno1.vlans[0].id: 110 is the VLAN of cp-01's address; leave it out here
+# nodes[0].otherLinks.eno1.vlans[0].id: 110 is the VLAN that holds the address of cp-01; remove it from otherLinks
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,12 +1,12 @@
-# endpoint: https://10.20.0.5:6443 is the address of worker-01 alone; give the address of a load balancer, a DNS name, or network.vip instead
-# nodes[1].otherLinks.enp7s0: enp7s0 is a name that the kernel may give to another port; call it by its purpose, such as storage
-# nodes[1].otherLinks.kubespan: kubespan is a link that Talos or Kubernetes makes; take another name
-# nodes[1].otherLinks.bond1.bond.members[0]: 0000:18:00.0 is a port of bond0 already; name another port
-# nodes[1].otherLinks.office.port.busPath: 0000:18:00.2 is a port of bond1 already; name another port
-# nodes[1].otherLinks.br1.bridge.ports[0]: enp5s0 is a port of br0 already; name another port
-# nodes[1].otherLinks.br0.bridge.ports[1]: br0 is the bridge itself; name its ports
-# nodes[1].otherLinks.br1.bridge.ports[1]: enp6s0 has addresses of its own, which a port of a bridge does not answer at; give them to br1
-# nodes[1].otherLinks.br1.bridge.ports[2]: office is selected by port here, and a bridge wants the kernel's name; name it as talosctl get links shows it
+# endpoint: https://10.20.0.5:6443 points only to the node worker-01; use a load balancer address, a DNS name or network.vip instead
+# nodes[1].otherLinks.enp7s0: enp7s0 is a name that the kernel may give to another port; name it after its purpose, such as storage
+# nodes[1].otherLinks.kubespan: kubespan is a link that Talos or Kubernetes creates; use another name
+# nodes[1].otherLinks.bond1.bond.members[0]: 0000:18:00.0 is already used by bond0; use another port
+# nodes[1].otherLinks.office.port.busPath: 0000:18:00.2 is already used by bond1; use another port
+# nodes[1].otherLinks.br1.bridge.ports[0]: enp5s0 is already used by br0; use another port
+# nodes[1].otherLinks.br0.bridge.ports[1]: br0 is the bridge itself; list only its member ports
+# nodes[1].otherLinks.br1.bridge.ports[1]: enp6s0 has its own addresses, which do not work on a bridge port; move them to br1
+# nodes[1].otherLinks.br1.bridge.ports[2]: office is selected by hardware, but a bridge port needs its kernel name; use the name shown by talosctl get links
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,8 +1,8 @@
-# nodes[0].otherLinks.eth0: is the link of cp-01's address, which has its settings elsewhere; leave all but vlans out here
-# nodes[0].otherLinks.eth1: eth1 is no interface of cp-01, which has eth0; name one of them, or give the machine one more
-# nodes[1].otherLinks.br0.bridge.ports[0]: eth5 is no interface of worker-01, which has eth0, eth1; name one of them or of otherLinks, or give the machine one more
-# nodes[1].otherLinks.eth1.addresses[0]: 192.168.1.132/24 of worker-01 shares a network with the nodes, which have 192.168.1.0/24; give it an address of another network
-# nodes[1].otherLinks.eth0.vlans[0].addresses[0]: 10.20.0.1/24 of worker-01 is also an address of cp-01; give every machine addresses of its own
+# nodes[0].otherLinks.eth0: is the primary link of cp-01, which is configured elsewhere; remove all keys except vlans
+# nodes[0].otherLinks.eth1: eth1 is not an interface of cp-01, which has eth0; use one of those, or add an interface to the node
+# nodes[1].otherLinks.br0.bridge.ports[0]: eth5 is not an interface of worker-01, which has eth0, eth1; use one of those or a link in otherLinks, or add an interface to the node
+# nodes[1].otherLinks.eth1.addresses[0]: 192.168.1.132/24 (worker-01) overlaps the node network 192.168.1.0/24; use an address in another network
+# nodes[1].otherLinks.eth0.vlans[0].addresses[0]: 10.20.0.1/24 (worker-01) is also an address of cp-01; give each node its own addresses
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].pci[1].device: hostpci0 is also the slot of nodes[1].pci[0]; give every device of a node a slot of its own, or leave device out of all
+# nodes[1].pci[1].device: hostpci0 is also the slot of nodes[1].pci[0]; give each device its own slot, or remove the device key from all of them
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.endpoint: http://pve.example.internal:8006 is not an https:// URL; write it as https://host or https://host:port
+# platform.endpoint: http://pve.example.internal:8006 is not an https:// URL; use https://host or https://host:port
 config:
   talos-stacks:cluster:
     name: demo

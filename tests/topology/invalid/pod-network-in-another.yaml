@@ -1,4 +1,4 @@
-# network.podSubnets: has 10.244.0.0/16, 10.244.0.0/17, which is more than one network of IPv4; give one IPv4 network, or one of IPv4 and one of IPv6 after it
+# network.podSubnets: has more than one IPv4 network: 10.244.0.0/16, 10.244.0.0/17; use one IPv4 network, optionally followed by one IPv6 network
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# network.podSubnets[0]: 224.0.0.0/16 holds addresses of 224.0.0.0/4, which are multicast; take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
-# network.serviceSubnets[0]: 0.0.0.0/12 holds addresses of 0.0.0.0/8, which are unspecified; take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
+# network.podSubnets[0]: 224.0.0.0/16 overlaps the multicast range 224.0.0.0/4; use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
+# network.serviceSubnets[0]: 0.0.0.0/12 overlaps the unspecified range 0.0.0.0/8; use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,6 +1,6 @@
-# nodes[1].networkDevices[1].vlan: 4095 is too large; write 4094 or less
-# nodes[1].networkDevices[0].mac: bc:24:11:00:00:01 is also a MAC address of worker-01; give each one of its own, or let Proxmox VE make one up
-# nodes[0].bios: seabios does not boot the image default of cp-01, which is for secure boot; write ovmf, or take another image
+# nodes[1].networkDevices[1].vlan: 4095 is too large; use 4094 or less
+# nodes[1].networkDevices[0].mac: bc:24:11:00:00:01 is also a MAC address of worker-01; give each interface its own MAC address, or let Proxmox VE generate one
+# nodes[0].bios: seabios cannot boot the Secure Boot image default of cp-01; use ovmf, or another image
 config:
   talos-stacks:cluster:
     name: demo

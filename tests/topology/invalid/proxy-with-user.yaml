@@ -1,4 +1,4 @@
-# zones.dc1.proxy.http: is a URL with a user in it; leave the user out; write it as http://proxy.example.net:3128
+# zones.dc1.proxy.http: is a URL with credentials; remove the credentials, and use the form http://proxy.example.net:3128
 config:
   talos-stacks:cluster:
     name: demo

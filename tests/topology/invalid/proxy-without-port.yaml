@@ -1,4 +1,4 @@
-# network.proxy.https: http://proxy.example.net is not the URL of a proxy; write it as http://proxy.example.net:3128
+# network.proxy.https: http://proxy.example.net is not a proxy URL; use the form http://proxy.example.net:3128
 config:
   talos-stacks:cluster:
     name: demo

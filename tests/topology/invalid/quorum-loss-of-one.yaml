@@ -1,4 +1,4 @@
-# rollout.acceptQuorumLoss: true is for exactly 2 control planes, and there is 1; leave this key out
+# rollout.acceptQuorumLoss: true applies only to exactly 2 control plane nodes, but the cluster has 1; remove it
 config:
   talos-stacks:cluster:
     name: demo

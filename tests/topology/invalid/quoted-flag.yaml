@@ -1,4 +1,4 @@
-# network.discovery: false is text, not true or false; write true or false, without quotes
+# network.discovery: false is a string, not a boolean; use true or false, without quotes
 config:
   talos-stacks:cluster:
     name: demo

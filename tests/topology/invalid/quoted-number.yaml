@@ -1,4 +1,4 @@
-# nodes[0].cores: 4 is text, not a whole number; write digits without quotes
+# nodes[0].cores: 4 is a string, not an integer; use digits only, without quotes
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# nodes[1].address: 192.168.2.0 of worker-127 is outside of the node network 192.168.1.0/24, and so on for 73 more; correct the address, or add its network to network.nodes
-# nodes[1].address: 192.168.1.255 of worker-126 is the first or last address of 192.168.1.0/24, which is no machine's; give one in between
+# nodes[1].address: 192.168.2.0 (worker-127) is outside the node network 192.168.1.0/24 (likewise for 73 more in this range); fix the address, or add its network to network.nodes
+# nodes[1].address: 192.168.1.255 (worker-126) is the network or broadcast address of 192.168.1.0/24; use a host address
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,6 +1,6 @@
-# nodes[1].address: 192.168.2.0 of worker-04 is outside of the node network 192.168.1.0/24; correct the address, or add its network to network.nodes
-# nodes[1].address: 192.168.1.255 of worker-03 is the first or last address of 192.168.1.0/24, which is no machine's; give one in between
-# nodes[1].vmId: 0 is the end of 192.168.2.0, and Proxmox's VM ids start at 100; give the node a vmId, or an address that ends in 100 or more
+# nodes[1].address: 192.168.2.0 (worker-04) is outside the node network 192.168.1.0/24; fix the address, or add its network to network.nodes
+# nodes[1].address: 192.168.1.255 (worker-03) is the network or broadcast address of 192.168.1.0/24; use a host address
+# nodes[1].vmId: 0 is the last octet of 192.168.2.0, but Proxmox VM IDs start at 100; set vmId on the node, or use an address that ends in 100 or more
 config:
   talos-stacks:cluster:
     name: demo

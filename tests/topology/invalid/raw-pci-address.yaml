@@ -1,4 +1,4 @@
-# nodes[1].pci[0].mapping: 0000:01:00.0 is a raw PCI address, which Proxmox takes from root's password only, not from an API token; make a resource mapping in Proxmox (Datacenter, Resource Mappings), list it in platform.pciMappings and write its name as mapping
+# nodes[1].pci[0].mapping: 0000:01:00.0 is a raw PCI address, which Proxmox accepts only with the root password, not with an API token; create a resource mapping in Proxmox (Datacenter > Resource Mappings), list it in platform.pciMappings and use its name here
 config:
   talos-stacks:cluster:
     name: demo

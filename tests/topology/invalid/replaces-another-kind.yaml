@@ -1,4 +1,4 @@
-# nodes[3].replaces: master-3 is a controlplane, and worker-1 is a worker; replace a machine by one of the same kind
+# nodes[3].replaces: master-3 is a controlplane, but worker-1 is a worker; replace a machine with a node of the same type
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].replaces: master-1 is replaced by cp-1 already; replace each machine once
+# nodes[1].replaces: master-1 is already replaced by cp-1; replace each machine once
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[0].replaces: master-1 is no machine of kubeadm.nodes; leave it out: the move is over, or has no section
+# nodes[0].replaces: master-1 is not in kubeadm.nodes; remove it: the stack has no kubeadm section
 config:
   talos-stacks:cluster:
     name: demo

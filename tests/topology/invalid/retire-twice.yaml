@@ -1,4 +1,4 @@
-# nodes[1].retire: true of cp-02 is one too many: cp-01 is to retire too; retire one control plane, run `up`, then the next
+# nodes[1].retire: true would retire cp-02 in the same update as cp-01; retire one control plane node, run `up`, then retire the next
 config:
   talos-stacks:cluster:
     name: demo

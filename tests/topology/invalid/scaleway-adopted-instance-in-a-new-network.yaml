@@ -1,5 +1,5 @@
-# platform.privateNetwork: is to be made, and worker-01, which is adopted, is in one that exists; name that one in platform.privateNetwork, or its foundation in platform.foundation
-# nodes[1].ephemeral.adopt: is missing: it would be a new volume, and worker-01 is adopted as it is; name that which it has (`scw block volume list`), or leave it out until later
+# platform.privateNetwork: is required to adopt worker-01, which is in an existing network; set it to that network, or set platform.foundation to the network's foundation
+# nodes[1].ephemeral.adopt: is required to adopt worker-01 unchanged, or a new volume would be attached; set the existing volume's ID (`scw block volume list`), or add the volume later
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.project: fr-par/2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40 is not an id of Scaleway; write it as `scw ... list` shows it, without the zone or region
+# platform.project: fr-par/2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40 is not a Scaleway ID; use the ID that `scw ... list` shows, without a zone or region prefix
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].address: 172.16.20.254 cannot be reserved: Scaleway keeps the first two and the last two addresses of 172.16.20.0/24; take one from 172.16.20.2 to 172.16.20.253
+# nodes[1].address: 172.16.20.254 is not available: Scaleway reserves the first two and last two addresses of 172.16.20.0/24; use an address from 172.16.20.2 to 172.16.20.253
 config:
   talos-stacks:cluster:
     name: demo

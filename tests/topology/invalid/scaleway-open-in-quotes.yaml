@@ -1,4 +1,4 @@
-# platform.talosApi.open: true is text; write it without quotes
+# platform.talosApi.open: true is a string; remove the quotes
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.gateway.id: is missing, and ports of a gateway that is there already are to stay open; give it (`scw vpc-gw gateway list`), or write platform.talosApi.open: during-up
+# platform.gateway.id: is required to keep ports open on an existing gateway; set it (`scw vpc-gw gateway list`), or set platform.talosApi.open: during-up
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# images.default.secureBoot: true is not to be had on Scaleway: the Image Factory signs no image for it; leave it out
+# images.default.secureBoot: true is not supported on Scaleway, for which the Image Factory signs no image; remove it
 config:
   talos-stacks:cluster:
     name: demo

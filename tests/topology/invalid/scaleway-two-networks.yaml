@@ -1,4 +1,4 @@
-# network.nodes: has 2 networks, and the Instances are in one private network; put all Instances into one
+# network.nodes: has 2 networks, but all Instances are in one private network; put all Instances in one network
 config:
   talos-stacks:cluster:
     name: demo

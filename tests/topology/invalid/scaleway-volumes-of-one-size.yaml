@@ -1,4 +1,4 @@
-# nodes[1].volumes.data.size: 100 GB is also the size of ephemeral, and Talos tells volumes apart by their size; write 101, or another size
+# nodes[1].volumes.data.size: 100 GB is also the size of ephemeral, and Talos identifies volumes by size; use another size, such as 101
 config:
   talos-stacks:cluster:
     name: demo

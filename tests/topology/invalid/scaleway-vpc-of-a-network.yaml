@@ -1,4 +1,4 @@
-# platform.vpc: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40 is for a network that is made, and platform.privateNetwork names one; leave one of them out
+# platform.vpc: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40 applies only to a new network, but platform.privateNetwork names an existing one; remove one of them
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.gateway: is missing, and the public gateway gets its address in the private network from here; give one that is free, such as 172.16.20.2
+# network.gateway: is required as the public gateway's address in the private network; use a free address, such as 172.16.20.2
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.zone: europe-west1 is not a zone of Scaleway; write one such as fr-par-1
+# platform.zone: europe-west1 is not a Scaleway zone; use a zone such as fr-par-1
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc1.network: 172.16.20.0/25 of dc1 is a network of its own, and the Instances are in one private network; put all Instances into one
+# zones.dc1.network: 172.16.20.0/25 is a separate network for dc1, but all Instances are in one private network; put all Instances in one network
 config:
   talos-stacks:cluster:
     name: demo

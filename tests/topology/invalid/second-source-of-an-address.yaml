@@ -1,4 +1,4 @@
-# nodes[1].ipConfig: is not a key here; take it out: address is the one source of a node's address, for the machine and its configuration
+# nodes[1].ipConfig: unknown key; remove it: the address key sets a node's address, for both the machine and its config
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# secrets.importFrom: secrets.yaml is given, and generate is true as well; leave generate out to import them, or importFrom out to generate them
+# secrets.importFrom: secrets.yaml conflicts with generate: true; remove generate to import the secrets, or remove importFrom to generate them
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# secrets.importFrom: has more than one line; write text in one line
+# secrets.importFrom: has more than one line; use a non-empty string on a single line
 config:
   talos-stacks:cluster:
     name: demo

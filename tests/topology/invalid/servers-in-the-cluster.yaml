@@ -1,6 +1,6 @@
-# network.nameservers[0]: 10.96.0.10 is in 10.96.0.0/12, the network of services; give an address outside of it, or services another network
-# network.timeServers[1]: 10.244.1.1 is in 10.244.0.0/16, the network of pods; give an address outside of it, or pods another network
-# endpoint: 10.96.0.1 is in 10.96.0.0/12, the network of services; give an address outside of it, or services another network
+# network.nameservers[0]: 10.96.0.10 is in the service subnet 10.96.0.0/12; use an address outside it, or change the service subnet
+# network.timeServers[1]: 10.244.1.1 is in the pod subnet 10.244.0.0/16; use an address outside it, or change the pod subnet
+# endpoint: 10.96.0.1 is in the service subnet 10.96.0.0/12; use an address outside it, or change the service subnet
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,5 @@
-# network.nameservers[0]: 127.0.0.53 is each machine itself; give the address that all machines reach it at
-# network.timeServers[0]: ::1 is each machine itself; give the address that all machines reach it at
+# network.nameservers[0]: 127.0.0.53 is a loopback address; use an address that all nodes can reach
+# network.timeServers[0]: ::1 is a loopback address; use an address that all nodes can reach
 config:
   talos-stacks:cluster:
     name: demo

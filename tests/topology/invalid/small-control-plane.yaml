@@ -1,5 +1,5 @@
-# nodes[0].memory: 1024 MiB is too little for a control plane; give cp-01 2048 or more
-# nodes[0].cores: 1 core is not enough for a control plane; give cp-01 2 or more
+# nodes[0].memory: 1024 MiB is not enough for a control plane node; give cp-01 at least 2048
+# nodes[0].cores: 1 core is not enough for a control plane node; give cp-01 at least 2
 config:
   talos-stacks:cluster:
     name: demo

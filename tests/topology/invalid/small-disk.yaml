@@ -1,4 +1,4 @@
-# nodes[1].diskSize: 8 is too small; write 10 or more
+# nodes[1].diskSize: 8 is too small; use 10 or more
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.serviceSubnets[0]: 10.96.0.0/30 is too small for kube-apiserver; give it a prefix length from /12 to /29
+# network.serviceSubnets[0]: 10.96.0.0/30 is too small for kube-apiserver; use a prefix length from /12 to /29
 config:
   talos-stacks:cluster:
     name: demo

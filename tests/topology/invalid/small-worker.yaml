@@ -1,4 +1,4 @@
-# nodes[1].memory: 512 is too small; write 1024 or more
+# nodes[1].memory: 512 is too small; use 1024 or more
 config:
   talos-stacks:cluster:
     name: demo

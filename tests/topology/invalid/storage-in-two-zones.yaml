@@ -1,5 +1,5 @@
-# zones.dc1.storage: has 1 of 2 storage votes; losing it leaves 1, and a majority is 2; declare three storage zones, one of which may be there for its vote alone
-# zones.dc2.storage: has 1 of 2 storage votes; losing it leaves 1, and a majority is 2; declare three storage zones, one of which may be there for its vote alone
+# zones.dc1.storage: has 1 of 2 storage votes; losing it leaves 1, and quorum needs 2; use three storage zones, one of which may be only a tiebreaker
+# zones.dc2.storage: has 1 of 2 storage votes; losing it leaves 1, and quorum needs 2; use three storage zones, one of which may be only a tiebreaker
 config:
   talos-stacks:cluster:
     name: demo

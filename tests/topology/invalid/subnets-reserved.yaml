@@ -1,5 +1,5 @@
-# network.podSubnets[1]: 100::/56 holds addresses of ::/3, which are reserved; take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
-# network.serviceSubnets[0]: 240.1.0.0/16 holds addresses of 240.0.0.0/4, which are reserved; take one of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
+# network.podSubnets[1]: 100::/56 overlaps the reserved range ::/3; use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
+# network.serviceSubnets[0]: 240.1.0.0/16 overlaps the reserved range 240.0.0.0/4; use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8
 config:
   talos-stacks:cluster:
     name: demo

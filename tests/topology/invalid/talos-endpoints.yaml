@@ -1,4 +1,4 @@
-# talosEndpoints: is not a key here; take it out: the Talos API is reached at the control planes' own addresses, because a VIP or a load balancer in front of it is gone when etcd is
+# talosEndpoints: unknown key; remove it: the Talos API is reached at the control plane nodes' own addresses, because a VIP or load balancer goes down when etcd does
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.nameservers: is text, not a list; write its entries below it, each after a hyphen
+# network.nameservers: is a string, not a list; put each entry on its own line, after a hyphen
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# images: is text, not a mapping; write its keys below it, or leave it out
+# images: is a string, not a mapping; indent its keys below it, or remove the key
 config:
   talos-stacks:cluster:
     name: demo

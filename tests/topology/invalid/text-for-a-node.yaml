@@ -1,4 +1,4 @@
-# nodes[2]: is text, not a mapping; write its keys below it, or leave it out
+# nodes[2]: is a string, not a mapping; indent its keys below it, or remove the key
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[0].cores: 4096 is too large; write 2304 or less
+# nodes[0].cores: 4096 is too large; use 2304 or less
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].image: gpu of worker-01 is not a declared image; declare it in images, or leave it out for default
+# nodes[1].image: gpu is the image of worker-01, but is not declared; add it to images, or remove the key to use default
 config:
   talos-stacks:cluster:
     name: demo

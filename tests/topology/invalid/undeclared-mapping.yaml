@@ -1,4 +1,4 @@
-# nodes[1].pci[0].mapping: gpu1 is not a declared mapping; declare it in platform.pciMappings (is it gpu0?)
+# nodes[1].pci[0].mapping: gpu1 is not a declared mapping; add it to platform.pciMappings (did you mean "gpu0"?)
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].zone: dc1 of worker-01 is not a declared zone; declare it in zones
+# nodes[1].zone: dc1 is the zone of worker-01, but is not declared; add it to zones
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# rollout.applyMode: force is not one of auto, no_reboot, reboot, staged; write one of them
+# rollout.applyMode: unknown value "force"; valid values: auto, no_reboot, reboot, staged
 config:
   talos-stacks:cluster:
     name: demo

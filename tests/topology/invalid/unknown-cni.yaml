@@ -1,4 +1,4 @@
-# network.cni: cilium is not one of flannel, none; write flannel, or none where Cilium or another one is installed afterwards
+# network.cni: unknown value "cilium"; use flannel, or none if you install Cilium or another CNI yourself
 config:
   talos-stacks:cluster:
     name: demo

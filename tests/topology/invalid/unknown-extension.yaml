@@ -1,4 +1,4 @@
-# images.default.extensions: siderolabs/qlogic-firmwar is not a known system extension; correct it (is it siderolabs/qlogic-firmware?), or add a new one to talos_stacks/topology/extensions.py
+# images.default.extensions: siderolabs/qlogic-firmwar is not a known system extension; check the name (did you mean "siderolabs/qlogic-firmware"?), or upgrade talos-stacks if the extension is new
 config:
   talos-stacks:cluster:
     name: demo

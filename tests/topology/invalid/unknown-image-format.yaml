@@ -1,4 +1,4 @@
-# platform.imageFormat: vmdk is not an image format that Proxmox imports; write qcow2 or raw
+# platform.imageFormat: vmdk is not an image format that Proxmox can import; use qcow2 or raw
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.mtu: is not a key here; take it out; the keys here are gateway, nameservers, timeServers, proxy, registryMirrors, nodes, vip, interface, cni, cniPorts, kubeProxy, podSubnets, serviceSubnets, dnsDomain, discovery
+# network.mtu: unknown key; valid keys: gateway, nameservers, timeServers, proxy, registryMirrors, nodes, vip, interface, cni, cniPorts, kubeProxy, podSubnets, serviceSubnets, dnsDomain, discovery
 config:
   talos-stacks:cluster:
     name: demo

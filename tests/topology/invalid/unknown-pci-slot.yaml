@@ -1,4 +1,4 @@
-# nodes[1].pci[0].device: pci0 is not a PCI slot; write hostpci0 to hostpci15, or leave it out
+# nodes[1].pci[0].device: pci0 is not a PCI slot; use hostpci0 to hostpci15, or remove the key
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.kind: promox is not a platform; write one of bare-metal, openstack, proxmox, scaleway (is it proxmox?)
+# platform.kind: unknown platform "promox"; did you mean "proxmox"? Valid platforms: bare-metal, openstack, proxmox, scaleway
 config:
   talos-stacks:cluster:
     name: demo

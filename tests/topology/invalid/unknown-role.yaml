@@ -1,4 +1,4 @@
-# nodes[1].role: master is not one of controlplane, system, worker; write one of them
+# nodes[1].role: unknown role "master"; valid roles: controlplane, system, worker
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# versions.contract: 1.13 is a number, not a version; write it whole and in quotes, "vMAJOR.MINOR" (unquoted, 1.10 is 1.1)
+# versions.contract: 1.13 is a number, not a version; use "vMAJOR.MINOR" in quotes (unquoted, 1.10 becomes 1.1)
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# versions.kubernetes: 1.36 is a number, not a version; write it whole and in quotes, "vMAJOR.MINOR.PATCH" (unquoted, 1.10 is 1.1)
+# versions.kubernetes: 1.36 is a number, not a version; use "vMAJOR.MINOR.PATCH" in quotes (unquoted, 1.10 becomes 1.1)
 config:
   talos-stacks:cluster:
     name: demo

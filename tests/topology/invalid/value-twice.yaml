@@ -1,4 +1,4 @@
-# network.nameservers: has 192.168.1.1 twice; write it once
+# network.nameservers: lists 192.168.1.1 twice; remove the duplicate
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# versions.kubernetes: v1.36 is not a version; write it as vMAJOR.MINOR.PATCH, such as v1.13.9
+# versions.kubernetes: v1.36 is not a valid version; use vMAJOR.MINOR.PATCH, such as v1.13.9
 config:
   talos-stacks:cluster:
     name: demo

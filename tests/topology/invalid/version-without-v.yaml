@@ -1,4 +1,4 @@
-# versions.talos: 1.13.9 is not a version; write "v1.13.9"
+# versions.talos: 1.13.9 is not a valid version; use "v1.13.9"
 config:
   talos-stacks:cluster:
     name: demo

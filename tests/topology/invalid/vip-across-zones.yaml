@@ -1,5 +1,5 @@
-# network.vip: 10.1.0.5 is in 10.1.0.0/24 and cannot cross a router to the control plane cp-02 in 10.2.0.0/24; put all control planes into the VIP's network, or use a load balancer and endpoint instead
-# network.vip: 10.1.0.5 is in 10.1.0.0/24 and cannot cross a router to the control plane cp-03 in 10.3.0.0/24; put all control planes into the VIP's network, or use a load balancer and endpoint instead
+# network.vip: 10.1.0.5 is in 10.1.0.0/24 and cannot cross a router to cp-02 in 10.2.0.0/24; put all control plane nodes in the VIP's network, or use a load balancer and endpoint instead
+# network.vip: 10.1.0.5 is in 10.1.0.0/24 and cannot cross a router to cp-03 in 10.3.0.0/24; put all control plane nodes in the VIP's network, or use a load balancer and endpoint instead
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.vip: 192.168.1.0 is the first or last address of 192.168.1.0/24, which is no machine's; give one in between
+# network.vip: 192.168.1.0 is the network or broadcast address of 192.168.1.0/24; use a host address
 config:
   talos-stacks:cluster:
     name: demo

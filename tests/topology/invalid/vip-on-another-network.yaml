@@ -1,4 +1,4 @@
-# network.vip: 192.168.2.120 is in 192.168.2.0/24 and cannot cross a router to the control plane cp-01 in 192.168.1.0/24; put all control planes into the VIP's network, or use a load balancer and endpoint instead
+# network.vip: 192.168.2.120 is in 192.168.2.0/24 and cannot cross a router to cp-01 in 192.168.1.0/24; put all control plane nodes in the VIP's network, or use a load balancer and endpoint instead
 config:
   talos-stacks:cluster:
     name: demo

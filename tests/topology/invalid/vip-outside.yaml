@@ -1,4 +1,4 @@
-# network.vip: 192.168.2.120 is outside of the node network 192.168.1.0/24; give a free address inside it
+# network.vip: 192.168.2.120 is outside the node network 192.168.1.0/24; use a free address inside it
 config:
   talos-stacks:cluster:
     name: demo

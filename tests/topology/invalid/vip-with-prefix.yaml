@@ -1,4 +1,4 @@
-# network.vip: 192.168.1.120/32 is not an IP address; write an address alone, such as 192.168.1.121, without a prefix length
+# network.vip: 192.168.1.120/32 is not a valid IP address; use an address without a prefix length, such as 192.168.1.121
 config:
   talos-stacks:cluster:
     name: demo

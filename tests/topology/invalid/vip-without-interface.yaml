@@ -1,4 +1,4 @@
-# nodes[0].interface: cp-01 is to carry the VIP 192.168.1.120 on an interface without a name; name it here or in network.interface, as talosctl get links shows it
+# nodes[0].interface: cp-01 needs an interface name to hold the VIP 192.168.1.120; set it here or in network.interface, as shown by talosctl get links
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.link.vlan.id: 4095 is too large; write 4094 or less
+# platform.link.vlan.id: 4095 is too large; use 4094 or less
 config:
   talos-stacks:cluster:
     name: demo

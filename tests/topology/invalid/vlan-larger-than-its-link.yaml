@@ -1,4 +1,4 @@
-# platform.link: has a VLAN with an MTU of 9000 on a link that has 1500; give the link an mtu of 9000, or the VLAN one of 1500 or less
+# platform.link: has MTU 1500, but its VLAN has MTU 9000; raise the link's mtu to 9000, or lower the VLAN's to 1500 or less
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.vlan: 5000 is too large; write 4094 or less
+# platform.vlan: 5000 is too large; use 4094 or less
 config:
   talos-stacks:cluster:
     name: demo

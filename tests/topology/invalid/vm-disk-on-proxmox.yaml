@@ -1,4 +1,4 @@
-# nodes[0].installDisk: is not a key here; take it out: the system disk follows from the VM, and bare-metal nodes alone choose one
+# nodes[0].installDisk: unknown key; remove it: only bare-metal nodes select an install disk, and a VM uses its system disk
 config:
   talos-stacks:cluster:
     name: demo

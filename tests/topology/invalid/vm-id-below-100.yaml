@@ -1,4 +1,4 @@
-# nodes[1].vmId: 31 is the end of 192.168.1.31, and Proxmox's VM ids start at 100; give the node a vmId, or an address that ends in 100 or more
+# nodes[1].vmId: 31 is the last octet of 192.168.1.31, but Proxmox VM IDs start at 100; set vmId on the node, or use an address that ends in 100 or more
 config:
   talos-stacks:cluster:
     name: demo

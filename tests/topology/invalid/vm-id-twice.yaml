@@ -1,4 +1,4 @@
-# nodes[2].vmId: 131 is also the VM id of worker-01; give every node a vmId of its own (it is the address's last octet when left out)
+# nodes[2].vmId: 131 is also the VM ID of worker-01; give each node its own vmId (the default is the last octet of its address)
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[3].disks.local: S1 of worker-01 is the disk of the volume scratch, and Talos is installed on it; name another disk
+# nodes[3].disks.local: S1 is both the install disk of worker-01 and the disk of volume scratch; use another disk
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.volumes.a-volume-with-a-very-long-name-indeed: a-volume-with-a-very-long-name-indeed is too long: the name of a volume becomes the label of a partition; use at most 34 characters
+# platform.volumes.a-volume-with-a-very-long-name-indeed: a-volume-with-a-very-long-name-indeed is too long for a volume name, which becomes a partition label; use at most 34 characters
 config:
   talos-stacks:cluster:
     name: demo

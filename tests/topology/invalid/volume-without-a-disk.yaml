@@ -1,4 +1,4 @@
-# nodes[3].disks: of worker-01 has no local, which the volume scratch is made on; declare it in the disks of worker-01
+# nodes[3].disks: worker-01 has no disk local, which volume scratch needs; add it to the node's disks
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# platform.volumes.scratch.minSize: 100 is not a size; write a whole number and a unit, such as 100GiB
+# platform.volumes.scratch.minSize: 100 is not a valid size; use an integer and a unit, such as 100GiB
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# waivers[0].reason: is missing; give it, such as the cloud controller removes the taint
+# waivers[0].reason: is missing; add it (example: the cloud controller removes the taint)
 config:
   talos-stacks:cluster:
     name: demo

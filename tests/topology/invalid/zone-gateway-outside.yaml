@@ -1,4 +1,4 @@
-# zones.dc2.gateway: 10.1.0.1 is outside of the network of dc2, 10.2.0.0/24; give a router inside it
+# zones.dc2.gateway: 10.1.0.1 is outside the network of zone dc2, 10.2.0.0/24; use a gateway inside it
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc3.network: 10.3.0.0/24 of dc3 is outside of the node network 10.1.0.0/24 or 10.2.0.0/24; add it to network.nodes
+# zones.dc3.network: 10.3.0.0/24 is outside the node network 10.1.0.0/24 or 10.2.0.0/24; add it to network.nodes
 config:
   talos-stacks:cluster:
     name: demo

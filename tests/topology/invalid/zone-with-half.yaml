@@ -1,4 +1,4 @@
-# zones.dc1: has 2 of 4 control planes; losing it leaves 2, and a majority is 3; put at most 1 of the 4 into one zone
+# zones.dc1: has 2 of 4 control plane nodes; losing it leaves 2, and quorum needs 3; put at most 1 of the 4 in any one zone
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc1: has 2 of 3 control planes; losing it leaves 1, and a majority is 2; put at most 1 of the 3 into one zone
+# zones.dc1: has 2 of 3 control plane nodes; losing it leaves 1, and quorum needs 2; put at most 1 of the 3 in any one zone
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc2.gateway: is missing, and network.gateway 10.1.0.1 is outside of 10.2.0.0/24; give the router of dc2
+# zones.dc2.gateway: is required because network.gateway 10.1.0.1 is outside 10.2.0.0/24; set the gateway of zone dc2
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc2.network: 10.1.0.0/25 of dc2 shares addresses with 10.1.0.0/24 of dc1; give each zone a subnet of its own, or leave network out where zones share one
+# zones.dc2.network: 10.1.0.0/25 overlaps 10.1.0.0/24 of zone dc1; give each zone its own subnet, or remove the network key if the zones share one
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# zones.dc1: has 2 of 3 control planes; losing it leaves 1, and a majority is 2; use three zones with a control plane in each, or declare no zones
+# zones.dc1: has 2 of 3 control plane nodes; losing it leaves 1, and quorum needs 2; use three zones with a control plane node in each, or remove the zones
 config:
   talos-stacks:cluster:
     name: demo

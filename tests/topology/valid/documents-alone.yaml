@@ -1,4 +1,4 @@
-# Talos 1.14 in documents throughout: two interfaces, a role of one's own, encrypted disks.
+# Talos 1.14 with the multi-document format: two interfaces, a custom role and encrypted disks.
 config:
   talos-stacks:cluster:
     name: demo

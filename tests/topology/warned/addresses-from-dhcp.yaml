@@ -1,5 +1,5 @@
-# platform.dhcp: true leaves the nodes' addresses to a DHCP server: nobody finds a machine whose reservation is lost; keep the reservations for as long as the nodes
-# network.gateway: 192.168.1.1 does nothing: with platform.dhcp machines ask for their gateway, too; take it out
+# platform.dhcp: true makes node addresses depend on DHCP, and a node that loses its reservation becomes unreachable; keep each reservation for as long as its node exists
+# network.gateway: 192.168.1.1 has no effect, because with platform.dhcp the gateway comes from DHCP; remove it
 config:
   talos-stacks:cluster:
     name: demo

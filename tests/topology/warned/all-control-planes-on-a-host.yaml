@@ -1,4 +1,4 @@
-# platform.host: pve1 has 3 of 3 control planes; losing it leaves 0, and a majority is 2; put at most 1 of them on one host, which takes 3 hosts
+# platform.host: pve1 has 3 of 3 control plane nodes; losing it leaves 0, and quorum needs 2; put at most 1 on each host, which requires 3 hosts
 config:
   talos-stacks:cluster:
     name: demo

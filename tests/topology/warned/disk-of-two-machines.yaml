@@ -1,4 +1,4 @@
-# nodes[1].disks.system: naa.5002538e40f1a2b3 is the world-wide id of a disk of cp-01 too; write that of worker-01, as talosctl get disks shows it
+# nodes[1].disks.system: naa.5002538e40f1a2b3 is also the WWID of a disk on cp-01; use the WWID that talosctl get disks shows for worker-01
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# network.podSubnets[1]: fd10:1::/56 is IPv6, and the nodes have IPv4 addresses alone, over which flannel carries none; give the nodes IPv6 addresses too, leave IPv6 out, or take a CNI that carries it over IPv4
+# network.podSubnets[1]: fd10:1::/56 is IPv6, but the nodes have only IPv4, over which Flannel cannot carry it; give the nodes IPv6 addresses, remove the IPv6 subnets, or use a CNI that can
 config:
   talos-stacks:cluster:
     name: demo

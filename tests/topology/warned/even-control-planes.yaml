@@ -1,4 +1,4 @@
-# nodes: has 2 control planes, which survive the loss of 0, as 1 would; take 1 or 3
+# nodes: has 2 control plane nodes, which tolerate 0 failures, no more than 1 would; use 1 or 3
 config:
   talos-stacks:cluster:
     name: demo

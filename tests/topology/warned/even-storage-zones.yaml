@@ -1,4 +1,4 @@
-# zones: has 4 storage zones, which survive the loss of 1, as 3 would; take 3 or 5
+# zones: has 4 storage zones, which tolerate 1 failure, no more than 3 would; use 3 or 5
 config:
   talos-stacks:cluster:
     name: demo

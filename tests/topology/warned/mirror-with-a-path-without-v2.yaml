@@ -1,4 +1,4 @@
-# network.registryMirrors.docker.io[0]: https://mirror.example.internal/hub/ has a path without /v2, and containerd adds none to it; write https://mirror.example.internal/hub/v2 or https://mirror.example.internal/v2/hub, as the mirror's manual has it
+# network.registryMirrors.docker.io[0]: https://mirror.example.internal/hub/ has a path without /v2, and containerd does not append it; use https://mirror.example.internal/hub/v2 or https://mirror.example.internal/v2/hub, as the mirror's documentation says
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# images.default.secureBoot: true is not in force on VMs made with Talos v1.13.9, whose disk images bring no keys; make them with Talos v1.14.0 or newer, or enter the keys in the firmware of each
+# images.default.secureBoot: true has no effect on VMs created with Talos v1.13.9, whose disk images do not enroll keys; create them with Talos v1.14.0 or later, or enroll the keys in each VM
 config:
   talos-stacks:cluster:
     name: demo

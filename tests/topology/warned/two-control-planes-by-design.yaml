@@ -1,4 +1,4 @@
-# rollout.acceptQuorumLoss: true has 2 control planes: etcd and Kubernetes's API stop while one of them is down, as is accepted; use 3 for a cluster that keeps working
+# rollout.acceptQuorumLoss: true allows etcd and the Kubernetes API to stop while one of the 2 control plane nodes is down; use 3 for high availability
 config:
   talos-stacks:cluster:
     name: demo

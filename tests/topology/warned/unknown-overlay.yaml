@@ -1,5 +1,5 @@
-# images.default.overlay.image: siderolabs/sbc-rasberrypi is not a known overlay; correct it (is it siderolabs/sbc-raspberrypi?), unless your Image Factory has it
-# images.five.overlay.name: rpi-5 is not a known board of siderolabs/sbc-raspberrypi; correct it (is it rpi_5?), unless your Image Factory has it
+# images.default.overlay.image: siderolabs/sbc-rasberrypi is not a known overlay; check the name (did you mean "siderolabs/sbc-raspberrypi"?), unless your Image Factory provides it
+# images.five.overlay.name: rpi-5 is not a known board of siderolabs/sbc-raspberrypi; check the name (did you mean "rpi_5"?), unless your Image Factory provides it
 config:
   talos-stacks:cluster:
     name: demo

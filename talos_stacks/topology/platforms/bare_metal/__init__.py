@@ -1,4 +1,4 @@
-"""Bare metal: its settings, its node and its rules."""
+"""The bare-metal platform: settings, node model and rules."""
 
 from talos_stacks.topology.platforms.bare_metal import rules
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
@@ -12,10 +12,10 @@ PLATFORM = PlatformKind(
     node=BareMetalNode,
     mode="metal",
     rules=(
-        Rule(rules.vip_has_an_interface, reads=(("network", "interface"), ("network", "vip"), ("platform", "link"))),
-        Rule(rules.link_names_the_interface, reads=(("platform", "link"), ("nodes", "*", "link"))),
-        Rule(rules.disks_are_told_apart),
-        Rule(rules.disks_are_of_one_machine, warning=True),
-        Rule(rules.volumes_have_a_disk_on_every_worker, reads=(("platform", "volumes"), ("nodes", "*", "disks"))),
+        Rule(rules.check_vip_interface, reads=(("network", "interface"), ("network", "vip"), ("platform", "link"))),
+        Rule(rules.check_interface_with_link, reads=(("platform", "link"), ("nodes", "*", "link"))),
+        Rule(rules.check_duplicate_disks),
+        Rule(rules.check_shared_wwids, warning=True),
+        Rule(rules.check_volume_disks, reads=(("platform", "volumes"), ("nodes", "*", "disks"))),
     ),
 )

@@ -1,4 +1,4 @@
-"""Bare metal: a machine that is there already and waits in maintenance mode under its own address."""
+"""A bare-metal node: an existing machine that waits in maintenance mode at its own address."""
 
 from pydantic import Field, ValidationInfo, field_validator
 
@@ -11,39 +11,39 @@ from talos_stacks.topology.types import Name
 
 
 class BareMetalNode(Node):
-    """A machine with the disk Talos is installed on."""
+    """A bare-metal node."""
 
     link: Link | None = None
-    """How it is connected, where it differs from platform.link."""
+    """The node's primary link. Defaults to `platform.link`."""
     disks: dict[Name, Disk] = Field(default_factory=dict)
-    """The machine's disks by a name of one's own, for installDisk, for volumes and for templates."""
+    """The node's disks, under names of your choice, for use in `installDisk`, volumes and templates."""
     install_disk: DiskValue = Field(examples=[{"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}])
-    """The disk Talos is installed on, and erases: the name of one in disks, a path in /dev/disk, or what selects it."""
+    """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk selector."""
 
     @property
     def has_tpm(self) -> bool:
-        """Nobody asks the machine: most have one."""
+        """Always true: the machine is not queried, and most have a TPM."""
         return True
 
     @property
     def selected_disk(self) -> Disk:
-        """The stack file selects it always."""
+        """The install disk, which the stack file always selects."""
         return self.install_disk
 
     @property
     def other_disks(self) -> tuple[Disk, ...]:
-        """Those that have a name and no Talos on them."""
+        """The named disks other than the install disk."""
         return tuple(disk for disk in self.disks.values() if disk != self.install_disk)
 
     @field_validator("install_disk", mode="before")
     @classmethod
-    def _named_in_disks(cls, raw: object, info: ValidationInfo) -> object:
+    def _resolve_disk_name(cls, raw: object, info: ValidationInfo) -> object:
         if not isinstance(raw, str) or raw.startswith("/"):
             return raw
         if "disks" not in info.data:
             skip()
         disks = info.data["disks"]
         if raw not in disks:
-            cure = f"declare it there{near(raw, disks)}, or write what selects it"
-            refuse("is not one of this node's disks", cure, also=("disks", raw))
+            cure = f"add it to disks{near(raw, disks)}, or use a disk selector"
+            refuse("is not in this node's disks", cure, also=("disks", raw))
         return disks[raw]

@@ -1,4 +1,4 @@
-"""Bare metal: what must go together."""
+"""Validation rules for bare metal."""
 
 from collections.abc import Iterator
 
@@ -9,8 +9,8 @@ from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSetting
 from talos_stacks.topology.topology import Topology
 
 
-def vip_has_an_interface(topology: Topology) -> Iterator[Finding]:
-    """A control plane must know the name of the interface that carries the VIP: metal names it after its hardware."""
+def check_vip_interface(topology: Topology) -> Iterator[Finding]:
+    """Require an interface name on control plane nodes if there is a VIP, because names depend on the hardware."""
     if topology.network.vip is None:
         return
     for index, node in enumerate(topology.nodes):
@@ -18,57 +18,57 @@ def vip_has_an_interface(topology: Topology) -> Iterator[Finding]:
             yield Finding.at(
                 ("nodes", index, "interface"),
                 node.name,
-                f"is to carry the VIP {topology.network.vip} on an interface without a name",
-                "name it here or in network.interface, as talosctl get links shows it",
+                f"needs an interface name to hold the VIP {topology.network.vip}",
+                "set it here or in network.interface, as shown by talosctl get links",
             )
 
 
-def link_names_the_interface(topology: Topology) -> Iterator[Finding]:
-    """Where a link says how a machine is connected, no interface is named beside it."""
+def check_interface_with_link(topology: Topology) -> Iterator[Finding]:
+    """Reject an interface name where a link already defines the node's connection."""
     linked = [topology.platform.link_of(node) for node in topology.nodes]
     if topology.network.interface is not None and any(linked):
-        cure = "leave it out, and give nodes that differ a link of their own"
-        message = "is named, and platform.link or a node's link says how the machines are connected"
+        cure = "remove it, and set link on each node that differs"
+        message = "conflicts with platform.link or a node's link"
         yield Finding.at(("network", "interface"), topology.network.interface, message, cure)
     for index, (node, link) in enumerate(zip(topology.nodes, linked, strict=True)):
         if node.interface is not None and link is not None:
-            message = f"of {node.name} is named, and the link {link.name} holds its address"
-            cure = f"leave it out, or write link: {{ name: {node.interface} }}"
+            message = f"conflicts with the link {link.name}, which holds the address of {node.name}"
+            cure = f"remove it, or set link: {{ name: {node.interface} }}"
             yield Finding.at(("nodes", index, "interface"), node.interface, message, cure)
 
 
-def disks_are_told_apart(topology: Topology) -> Iterator[Finding]:
-    """Two names of one node's disks must not select one disk."""
+def check_duplicate_disks(topology: Topology) -> Iterator[Finding]:
+    """Reject two disk names on one node that select the same disk."""
     for index, node in enumerate(topology.nodes):
         if isinstance(node, BareMetalNode):
             disks = list(node.disks.items())
-            for at, (name, disk) in enumerate(disks):
-                for other, earlier in disks[:at]:
+            for position, (name, disk) in enumerate(disks):
+                for other, earlier in disks[:position]:
                     if same_disk(disk, earlier):
                         yield Finding.at(
                             ("nodes", index, "disks", name),
                             disk.identity,
-                            f"is also the disk {other} of {node.name}",
-                            "give one disk one name",
+                            f"selects the same disk as {other} on {node.name}",
+                            "list each disk once",
                         )
 
 
-def disks_are_of_one_machine(topology: Topology) -> Iterator[Finding]:
-    """A world-wide id is that of one disk: two machines that share it would write over each other."""
-    seen: dict[str, str] = {}
+def check_shared_wwids(topology: Topology) -> Iterator[Finding]:
+    """Warn when two nodes have a disk with the same WWID, because they would overwrite each other's data."""
+    owners: dict[str, str] = {}
     for index, node in enumerate(topology.nodes):
         if isinstance(node, BareMetalNode):
             named: dict[Path, Disk] = {("disks", name): disk for name, disk in node.disks.items()}
             disks = named if node.install_disk in named.values() else {("installDisk",): node.install_disk, **named}
             for place, disk in disks.items():
-                if disk.wwid and seen.setdefault(disk.wwid, node.name) != node.name:
-                    message = f"is the world-wide id of a disk of {seen[disk.wwid]} too"
-                    cure = f"write that of {node.name}, as talosctl get disks shows it"
+                if disk.wwid and owners.setdefault(disk.wwid, node.name) != node.name:
+                    message = f"is also the WWID of a disk on {owners[disk.wwid]}"
+                    cure = f"use the WWID that talosctl get disks shows for {node.name}"
                     yield Finding.at(("nodes", index, *place), disk.wwid, message, cure)
 
 
-def volumes_have_a_disk_on_every_worker(topology: Topology) -> Iterator[Finding]:
-    """Every worker has the disk of every volume, and Talos itself is on another one."""
+def check_volume_disks(topology: Topology) -> Iterator[Finding]:
+    """Require every worker to have each volume's disk, separate from its install disk."""
     if not isinstance(topology.platform, BareMetalSettings):
         return
     for index, node in enumerate(topology.nodes):
@@ -77,10 +77,10 @@ def volumes_have_a_disk_on_every_worker(topology: Topology) -> Iterator[Finding]
         for name, volume in topology.platform.volumes.items():
             disk = node.disks.get(volume.disk)
             if disk is None:
-                cure = f"declare it in the disks of {node.name}{near(volume.disk, node.disks)}"
-                message = f"of {node.name} has no {volume.disk}, which the volume {name} is made on"
+                cure = f"add it to the node's disks{near(volume.disk, node.disks)}"
+                message = f"{node.name} has no disk {volume.disk}, which volume {name} needs"
                 also = (("nodes", index, "disks", volume.disk),)
                 yield Finding.at(("nodes", index, "disks"), NOTHING, message, cure, also)
             elif same_disk(disk, node.install_disk):
-                message = f"of {node.name} is the disk of the volume {name}, and Talos is installed on it"
-                yield Finding.at(("nodes", index, "disks", volume.disk), disk.identity, message, "name another disk")
+                message = f"is both the install disk of {node.name} and the disk of volume {name}"
+                yield Finding.at(("nodes", index, "disks", volume.disk), disk.identity, message, "use another disk")

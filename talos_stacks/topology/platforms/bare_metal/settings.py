@@ -1,4 +1,4 @@
-"""Bare metal: what its machines share."""
+"""The platform settings for bare metal."""
 
 from collections.abc import Mapping
 from typing import Literal
@@ -12,21 +12,21 @@ from talos_stacks.topology.volume import LocalVolume, Volume, VolumeName
 
 
 class BareMetalSettings(Platform):
-    """Nothing to make and nothing to ask: the machines are there."""
+    """Existing machines. No platform API is used and no infrastructure is created."""
 
     kind: Literal["bare-metal"]
-    """Machines that already exist."""
+    """Use existing machines that are booted into Talos maintenance mode."""
     link: Link | None = None
-    """How the machines are connected, where that is a bond or a VLAN. A node may differ."""
+    """The primary link of all nodes, if it is a bond or a VLAN. A node can override it."""
     volumes: dict[VolumeName, Volume] = Field(default_factory=dict)
-    """Local volumes of the workers by name, each mounted at /var/mnt/<name> and given to the kubelet."""
+    """Local volumes on every worker, by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
 
     def link_of(self, node: Node) -> Link | None:
-        """The node's own link, or the one of all machines."""
+        """Return the node's own link, or else the platform's."""
         return (node.link if isinstance(node, BareMetalNode) else None) or self.link
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
-        """The volumes of a worker; a control plane has none."""
+        """Return a worker's volumes. Control plane nodes have none."""
         if node.is_controlplane or not isinstance(node, BareMetalNode):
             return {}
         return {name: LocalVolume(name, volume, node.disks[volume.disk]) for name, volume in self.volumes.items()}

@@ -1,4 +1,4 @@
-"""OpenStack: its settings, its node and its rules."""
+"""The OpenStack platform: settings, node model and rules."""
 
 from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.platforms.openstack import rules
@@ -15,24 +15,22 @@ PLATFORM = PlatformKind(
     node=OpenStackNode,
     mode="cloud",
     rules=(
-        Rule(rules.somebody_asks, reads=(("platform", "applicationCredential"), ("platform", "user"))),
-        Rule(rules.adopted_servers_are_whole),
-        Rule(rules.servers_share_a_subnet, reads=(("network", "nodes"), ("zones", "*", "network"))),
-        Rule(rules.servers_are_reached_over_ipv4),
-        Rule(rules.ipv6_has_a_subnet, reads=(("network", "nodes"), _PLATFORM)),
-        Rule(rules.made_subnet_has_room, reads=(("network", "nodes"), _PLATFORM)),
-        Rule(rules.subnet_has_a_gateway, reads=(("network", "gateway"),)),
-        Rule(
-            rules.a_made_subnet_of_ipv6_has_a_gateway, reads=(("network", "gateway"), ("network", "nodes"), _PLATFORM)
-        ),
-        Rule(rules.network_has_a_way_out, reads=(_PLATFORM,)),
-        Rule(rules.load_balancer_has_an_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
-        Rule(rules.one_load_balancer, reads=(_PLATFORM,)),
-        Rule(rules.vip_port_has_the_vip, reads=(_PLATFORM, ("network", "vip"))),
-        Rule(rules.old_machines_are_on_a_network_that_exists, reads=(_PLATFORM, ("network", "nodes"))),
-        Rule(rules.floating_address_leads_to_the_api, reads=(_PLATFORM, ("network", "vip"))),
-        Rule(rules.ports_are_used_once),
-        Rule(rules.volumes_are_told_apart),
+        Rule(rules.check_credentials, reads=(("platform", "applicationCredential"), ("platform", "user"))),
+        Rule(rules.check_adopted_servers),
+        Rule(rules.check_single_subnet, reads=(("network", "nodes"), ("zones", "*", "network"))),
+        Rule(rules.check_ipv4_first),
+        Rule(rules.check_ipv6_subnet, reads=(("network", "nodes"), _PLATFORM)),
+        Rule(rules.check_new_subnet_size, reads=(("network", "nodes"), _PLATFORM)),
+        Rule(rules.check_subnet_gateway, reads=(("network", "gateway"),)),
+        Rule(rules.check_ipv6_gateway, reads=(("network", "gateway"), ("network", "nodes"), _PLATFORM)),
+        Rule(rules.check_external_network, reads=(_PLATFORM,)),
+        Rule(rules.check_load_balancer_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
+        Rule(rules.check_single_load_balancer, reads=(_PLATFORM,)),
+        Rule(rules.check_vip_port, reads=(_PLATFORM, ("network", "vip"))),
+        Rule(rules.check_kubeadm_network, reads=(_PLATFORM, ("network", "nodes"))),
+        Rule(rules.check_floating_address, reads=(_PLATFORM, ("network", "vip"))),
+        Rule(rules.check_unique_ports),
+        Rule(rules.check_volume_sizes),
     ),
     secrets=("openstackSecret",),
     claims=rules.taken,

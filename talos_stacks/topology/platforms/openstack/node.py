@@ -1,4 +1,4 @@
-"""OpenStack: a server, the port it is reached at, and the volumes of its own."""
+"""An OpenStack node: a server with its port and volumes."""
 
 from typing import Annotated, Literal
 
@@ -11,51 +11,52 @@ from talos_stacks.topology.volume import VolumeName
 
 
 class BootVolume(Model):
-    """A volume that a server boots from, where its flavor has no disk, or one that ends with its host."""
+    """A boot volume, for flavors that have no disk or whose disk is lost with the host."""
 
     size: Annotated[Whole, Field(ge=10)] = Field(examples=[40])
-    """Its size in GiB; Talos needs 10."""
+    """The volume size in GiB. Talos needs at least 10."""
     type: Text | None = None
-    """The volume type; the cloud's default when left out."""
+    """The volume type. Defaults to the cloud's default type."""
 
 
 class DataVolume(Model):
-    """A volume with a filesystem, mounted at /var/mnt/<name>. Talos tells it from the others by its size."""
+    """A data volume with a filesystem, mounted at /var/mnt/<name>. Talos identifies it by its size."""
 
     size: Annotated[Whole, Field(ge=1)] = Field(examples=[100])
-    """Its size in GiB; it can grow."""
+    """The volume size in GiB, which must differ from the node's other volumes. It can be increased later."""
     type: Text | None = None
-    """The volume type; the cloud's default when left out."""
+    """The volume type. Defaults to the cloud's default type."""
     availability_zone: Text | None = None
-    """The availability zone of volumes, where the cloud has some and attaches none across them."""
+    """The volume's availability zone, for clouds that do not attach volumes across zones."""
     filesystem: Literal["xfs", "ext4"] = "xfs"
-    """The filesystem."""
+    """The filesystem to format the volume with."""
     adopt: OpenStackId | None = None
-    """The volume that is there already, with what is on it: the stack takes it over. Take this out afterwards."""
+    """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
 
 
 class OpenStackNode(Node):
-    """A server."""
+    """An OpenStack server."""
 
     flavor: Text = Field(examples=["m1.large"])
-    """The name of its flavor; Talos needs 2 processors and 2 GiB on a control plane, 1 GiB on a worker."""
+    """The flavor name. Talos needs 2 vCPUs and 2 GiB of memory on a control plane node, and 1 GiB on a worker."""
     availability_zone: Text | None = None
-    """The availability zone it is in, where it is not platform.availabilityZone."""
+    """The server's availability zone. Defaults to `platform.availabilityZone`."""
     boot_volume: BootVolume | None = None
-    """The volume it boots from, where it is not platform.bootVolume."""
+    """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: dict[VolumeName, DataVolume] = Field(default_factory=dict)
-    """The volumes of a worker by name. They are deleted with its entry, and kept when the server is replaced."""
+    """A worker's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
     adopt: OpenStackId | None = None
-    """The server that is there already, on its port: the stack takes it over as it is. Take this out afterwards."""
+    """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
+    import."""
     port: OpenStackId | None = None
-    """A port that exists, with this address, such as that of a server before. One is made when left out."""
+    """The ID of an existing port with the node's address, such as a previous server's. By default, one is created."""
 
     @property
     def interfaces(self) -> tuple[str, ...]:
-        """A server has one port."""
+        """Only eth0, because a server has one port."""
         return ("eth0",)
 
     @property
     def system_disk_size(self) -> int | None:
-        """Known where a volume is said here."""
+        """The boot volume size, if the node sets its own."""
         return self.boot_volume.size if self.boot_volume else None

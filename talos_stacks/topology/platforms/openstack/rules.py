@@ -1,4 +1,4 @@
-"""What must go together on OpenStack."""
+"""Validation rules for OpenStack."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -8,12 +8,12 @@ from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyAddress
 
-_FEWEST = 4
-"""Bits that tell the addresses of a subnet apart."""
+_MIN_HOST_BITS = 4
+"""The minimum number of host bits in a subnet that the stack creates."""
 
 
 def _settings(topology: Topology) -> OpenStackSettings:
-    assert isinstance(topology.platform, OpenStackSettings)  # noqa: S101 - PLATFORMS has chosen these rules by its kind
+    assert isinstance(topology.platform, OpenStackSettings)  # noqa: S101 - these rules run only for this platform
     return topology.platform
 
 
@@ -22,13 +22,13 @@ def _nodes(topology: Topology) -> Iterator[tuple[int, OpenStackNode]]:
 
 
 def balanced(topology: Topology) -> list[AnyAddress]:
-    """The addresses of load balancers that are on the servers' subnet."""
+    """Return the load balancer addresses that are in the servers' subnet."""
     nodes = topology.network.nodes
-    return [address for address in topology.api_server.load_balancers if any(address in each for each in nodes)]
+    return [address for address in topology.api_server.load_balancers if any(address in network for network in nodes)]
 
 
 def taken(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """The ports and the floating address that a stack uses, and no other can."""
+    """Return the ports and floating IP that the stack uses exclusively."""
     floating = _settings(topology).floating_address
     return {
         "nodes.port": [node.port for _, node in _nodes(topology) if node.port],
@@ -37,163 +37,167 @@ def taken(topology: Topology) -> Mapping[str, Sequence[str]]:
     }
 
 
-def somebody_asks(topology: Topology) -> Iterator[Finding]:
-    """Either an application credential or a user."""
+def check_credentials(topology: Topology) -> Iterator[Finding]:
+    """Require exactly one of an application credential and a user."""
     settings = _settings(topology)
     if settings.application_credential is None and settings.user is None:
-        cure = "give the id of an application credential, or platform.user"
+        cure = "set an application credential ID, or set platform.user"
         yield Finding.at(("platform", "applicationCredential"), NOTHING, "is missing, and so is platform.user", cure)
     elif settings.application_credential is not None and settings.user is not None:
-        message = "is there beside platform.applicationCredential"
-        yield Finding.at(("platform", "user"), NOTHING, message, "leave one of them out")
+        message = "conflicts with platform.applicationCredential"
+        yield Finding.at(("platform", "user"), NOTHING, message, "remove one of them")
 
 
-def adopted_servers_are_whole(topology: Topology) -> Iterator[Finding]:
-    """A server is adopted with the port and the volumes that it has: new ones would be attached."""
+def check_adopted_servers(topology: Topology) -> Iterator[Finding]:
+    """Require an imported server to name its existing port and volumes, because new ones would be attached."""
     for index, node in _nodes(topology):
         if node.adopt and node.port is None:
-            cure = "name it: `openstack port list --server ID` shows it"
-            yield Finding.at(("nodes", index, "port"), NOTHING, f"is missing, and {node.name} is adopted", cure)
+            cure = "set it to the port that `openstack port list --server ID` shows"
+            yield Finding.at(("nodes", index, "port"), NOTHING, f"is required to adopt {node.name}", cure)
         for name, volume in node.volumes.items():
             if node.adopt and volume.adopt is None:
-                message = f"is missing: it would be a new volume, and {node.name} is adopted as it is"
-                cure = "name that which it has (`openstack server volume list ID`), or leave it out until later"
+                message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
+                cure = "set the existing volume's ID (`openstack server volume list ID`), or add the volume later"
                 yield Finding.at(("nodes", index, "volumes", name, "adopt"), NOTHING, message, cure)
 
 
-def servers_share_a_subnet(topology: Topology) -> Iterator[Finding]:
-    """All ports are on one subnet, or on one of IPv4 and one of IPv6."""
-    cure = "put all servers into one: it can span availability zones"
+def check_single_subnet(topology: Topology) -> Iterator[Finding]:
+    """Require all servers to be in one subnet per IP family."""
+    cure = "put all servers in one subnet, which can span availability zones"
     for family in (4, 6):
         count = sum(network.version == family for network in topology.network.nodes)
         if count > 1:
-            message = f"has {count} networks{' of IPv6' * (family == 6)}, and the servers are made on one subnet"
+            message = f"has {count} IPv{family} networks, but all servers are created in one subnet"
             yield Finding.at(("network", "nodes"), NOTHING, message, cure)
     for name, zone in topology.zones.items():
         for network in zone.networks:
             if network not in topology.network.nodes:
-                message = f"of {name} is a subnet of its own, and the servers are made on one"
+                message = f"is a separate subnet for {name}, but all servers are created in one subnet"
                 yield Finding.at(("zones", name, "network"), network, message, cure)
 
 
-def servers_are_reached_over_ipv4(topology: Topology) -> Iterator[Finding]:
-    """Load balancers and floating addresses lead to addresses of IPv4."""
+def check_ipv4_first(topology: Topology) -> Iterator[Finding]:
+    """Require IPv4 as each node's first address, because load balancers and floating IPs target IPv4."""
     for index, node in enumerate(topology.nodes):
         if node.address.version == 6:
-            message = f"of {node.name} is IPv6, and this program reaches servers on OpenStack over IPv4"
-            yield Finding.at(("nodes", index, "address"), node.address, message, "write one of IPv4 before it")
+            message = f"is IPv6, but {node.name} must be reached over IPv4 on OpenStack"
+            yield Finding.at(("nodes", index, "address"), node.address, message, "list an IPv4 address first")
 
 
-def ipv6_has_a_subnet(topology: Topology) -> Iterator[Finding]:
-    """A network that exists has a subnet for each family of IP that the servers have."""
-    given = _settings(topology).network
+def check_ipv6_subnet(topology: Topology) -> Iterator[Finding]:
+    """Require an existing network to name an IPv6 subnet if, and only if, the nodes use IPv6."""
+    existing = _settings(topology).network
     nodes = next((network for network in topology.network.nodes if network.version == 6), None)
     path = ("platform", "network", "ipv6Subnet")
-    if given and nodes and not given.ipv6_subnet:
-        message = f"is missing, and network.nodes has {nodes}"
-        yield Finding.at(path, NOTHING, message, "give the id of its subnet, or leave IPv6 out")
-    elif given and given.ipv6_subnet and not nodes:
-        message = "is a subnet of IPv6, and network.nodes has none"
-        yield Finding.at(path, given.ipv6_subnet, message, "add its addresses there, or leave it out")
+    if existing and nodes and not existing.ipv6_subnet:
+        message = f"is required because network.nodes has {nodes}"
+        yield Finding.at(path, NOTHING, message, "set the ID of that subnet, or do not use IPv6")
+    elif existing and existing.ipv6_subnet and not nodes:
+        message = "is an IPv6 subnet, but network.nodes has no IPv6 network"
+        yield Finding.at(path, existing.ipv6_subnet, message, "add its range to network.nodes, or remove this key")
 
 
-def made_subnet_has_room(topology: Topology) -> Iterator[Finding]:
-    """Beside the servers, a subnet has ports of the cloud's own."""
+def check_new_subnet_size(topology: Topology) -> Iterator[Finding]:
+    """Require a new subnet to have room for the cloud's own ports as well as the servers."""
     for index, network in enumerate(topology.network.nodes):
-        smallest = network.max_prefixlen - _FEWEST
+        smallest = network.max_prefixlen - _MIN_HOST_BITS
         if _settings(topology).network is None and network.prefixlen > smallest:
-            message = "is too small for a subnet that is made here, where the cloud takes addresses too"
-            yield Finding.at(("network", "nodes", index), network, message, f"take a /{smallest} or a larger one")
+            message = "is too small for a new subnet, in which the cloud also reserves addresses"
+            yield Finding.at(("network", "nodes", index), network, message, f"use a /{smallest} or larger")
 
 
-def subnet_has_a_gateway(topology: Topology) -> Iterator[Finding]:
-    """The machine configuration describes the interface whole, with the default route."""
+def check_subnet_gateway(topology: Topology) -> Iterator[Finding]:
+    """Require a gateway, because the machine config defines the whole interface, including the default route."""
     if any(topology.site_of(node).gateway is None for node in topology.nodes):
-        cure = "give the gateway of the subnet, such as 10.0.0.1"
-        yield Finding.at(("network", "gateway"), NOTHING, "is missing, and the servers get their route from here", cure)
+        cure = "set the subnet's gateway, such as 10.0.0.1"
+        yield Finding.at(("network", "gateway"), NOTHING, "is required for the servers' default route", cure)
 
 
-def a_made_subnet_of_ipv6_has_a_gateway(topology: Topology) -> Iterator[Finding]:
-    """The router that is made does not advertise itself, and has the gateway's address in the subnet."""
-    made = [each for each in topology.network.nodes if each.version == 6 and _settings(topology).network is None]
-    if made and not any(gateway in made[0] for gateway in topology.network.gateways):
-        message = f"has no address in {made[0]}, where the router that is made needs one"
-        yield Finding.at(("network", "gateway"), NOTHING, message, "add one, after that of IPv4")
+def check_ipv6_gateway(topology: Topology) -> Iterator[Finding]:
+    """Require a gateway in a new IPv6 subnet. The new router takes that address and sends no advertisements."""
+    created = [
+        network for network in topology.network.nodes if network.version == 6 and _settings(topology).network is None
+    ]
+    if created and not any(gateway in created[0] for gateway in topology.network.gateways):
+        message = f"has no address in {created[0]}, which the new router needs"
+        yield Finding.at(("network", "gateway"), NOTHING, message, "add one after the IPv4 gateway")
 
 
-def network_has_a_way_out(topology: Topology) -> Iterator[Finding]:
-    """A network that is made gets a router; one that exists has its own."""
+def check_external_network(topology: Topology) -> Iterator[Finding]:
+    """Require an external network for the router of a new network, and reject one for an existing network."""
     settings, path = _settings(topology), ("platform", "externalNetwork")
     if settings.network is None and settings.external_network is None:
-        message = "is missing, and without it the network that is made here reaches no Image Factory"
-        yield Finding.at(path, NOTHING, message, "give the id of the external network, or platform.network")
+        message = "is required for the new network to reach the Image Factory"
+        yield Finding.at(path, NOTHING, message, "set the external network's ID, or set platform.network")
     elif settings.network is not None and settings.external_network is not None:
-        message = "is for the router of a network that is made, and platform.network names one"
-        yield Finding.at(path, settings.external_network, message, "leave one of them out")
+        message = "applies only to a new network, but platform.network names an existing one"
+        yield Finding.at(path, settings.external_network, message, "remove one of them")
 
 
-def load_balancer_has_an_address(topology: Topology) -> Iterator[Finding]:
-    """The certificate of the API names the address, so it is known before the load balancer is there."""
+def check_load_balancer_address(topology: Topology) -> Iterator[Finding]:
+    """Require one address for a new load balancer, because the API server certificate needs it in advance."""
     count = len(balanced(topology))
     if _settings(topology).load_balancer and count != 1:
-        message = f"has {count or 'no'} addresses in network.nodes, where platform.loadBalancer makes one load balancer"
-        yield Finding.at(("apiServer", "loadBalancers"), NOTHING, message, "give it one that is free")
+        message = f"has {count or 'no'} addresses in network.nodes, but platform.loadBalancer needs exactly one"
+        yield Finding.at(("apiServer", "loadBalancers"), NOTHING, message, "list one free address")
 
 
-def one_load_balancer(topology: Topology) -> Iterator[Finding]:
-    """The control planes are behind one that is made, or behind one that exists."""
+def check_single_load_balancer(topology: Topology) -> Iterator[Finding]:
+    """Reject using both a new load balancer and an existing pool."""
     settings = _settings(topology)
     if settings.load_balancer and settings.load_balancer_pool:
-        message = "is there beside platform.loadBalancer, which makes another one"
+        message = "conflicts with platform.loadBalancer, which creates a new load balancer"
         path = ("platform", "loadBalancerPool")
-        yield Finding.at(path, settings.load_balancer_pool, message, "leave one of them out")
+        yield Finding.at(path, settings.load_balancer_pool, message, "remove one of them")
 
 
-def vip_port_has_the_vip(topology: Topology) -> Iterator[Finding]:
-    """The port is for the address alone."""
+def check_vip_port(topology: Topology) -> Iterator[Finding]:
+    """Reject a VIP port without a VIP."""
     settings = _settings(topology)
     if settings.vip_port and topology.network.vip is None:
-        message = "keeps an address that is missing"
+        message = "reserves the VIP, but network.vip is not set"
         path = ("platform", "vipPort")
-        yield Finding.at(path, settings.vip_port, message, "write it as network.vip, or leave the port out")
+        yield Finding.at(path, settings.vip_port, message, "set network.vip, or remove this key")
 
 
-def old_machines_are_on_a_network_that_exists(topology: Topology) -> Iterator[Finding]:
-    """Where the network is made, nothing has been on it."""
+def check_kubeadm_network(topology: Topology) -> Iterator[Finding]:
+    """Require an existing network if kubeadm machines are already in the node network."""
     old = topology.kubeadm.nodes if topology.kubeadm and _settings(topology).network is None else ()
-    if here := next((node for node in old if any(node.address in each for each in topology.network.nodes)), None):
-        message = f"is missing, and {here.name} ({here.address}) is on one that exists"
+    if machine := next(
+        (node for node in old if any(node.address in network for network in topology.network.nodes)), None
+    ):
+        message = f"is required because {machine.name} ({machine.address}) is in an existing network"
         path = ("platform", "network")
-        yield Finding.at(path, NOTHING, message, "give the ids of its network and of its subnet")
+        yield Finding.at(path, NOTHING, message, "set the IDs of that network and its subnet")
 
 
-def floating_address_leads_to_the_api(topology: Topology) -> Iterator[Finding]:
-    """It needs a port that outlives every server."""
+def check_floating_address(topology: Topology) -> Iterator[Finding]:
+    """Require a VIP or load balancer for a floating IP, which needs a port that outlives every server."""
     settings = _settings(topology)
     if settings.floating_address and not settings.load_balancer and topology.network.vip is None:
-        message = "leads nowhere: there is neither network.vip nor platform.loadBalancer"
+        message = "has no target, because neither network.vip nor platform.loadBalancer is set"
         path = ("platform", "floatingAddress")
-        yield Finding.at(path, settings.floating_address, message, "add one of them, or leave it out")
+        yield Finding.at(path, settings.floating_address, message, "set one of them, or remove this key")
 
 
-def ports_are_used_once(topology: Topology) -> Iterator[Finding]:
-    """A port belongs to one server."""
-    seen: dict[str, str] = {}
+def check_unique_ports(topology: Topology) -> Iterator[Finding]:
+    """Reject a port that two servers use."""
+    owners: dict[str, str] = {}
     for index, node in _nodes(topology):
-        if node.port in seen:
-            message = f"is also the port of {seen[node.port]}"
-            yield Finding.at(("nodes", index, "port"), node.port, message, "give every node a port of its own")
+        if node.port in owners:
+            message = f"is also the port of {owners[node.port]}"
+            yield Finding.at(("nodes", index, "port"), node.port, message, "give each node its own port")
         elif node.port:
-            seen[node.port] = node.name
+            owners[node.port] = node.name
 
 
-def volumes_are_told_apart(topology: Topology) -> Iterator[Finding]:
-    """A server's volumes differ in size: the names of devices can change, and their serials are not known before."""
+def check_volume_sizes(topology: Topology) -> Iterator[Finding]:
+    """Require a server's volumes to differ in size. Device names can change, and serials are not known in advance."""
     for index, node in _nodes(topology):
-        seen: dict[int, str] = {}
+        by_size: dict[int, str] = {}
         for name, volume in node.volumes.items():
-            if volume.size in seen:
-                message = f"GiB is also the size of {seen[volume.size]}, and Talos tells volumes apart by their size"
+            if volume.size in by_size:
+                message = f"GiB is also the size of {by_size[volume.size]}, and Talos identifies volumes by size"
                 path = ("nodes", index, "volumes", name, "size")
-                yield Finding.at(path, volume.size, message, f"write {volume.size + 1}, or another size")
-            seen.setdefault(volume.size, name)
+                yield Finding.at(path, volume.size, message, f"use another size, such as {volume.size + 1}")
+            by_size.setdefault(volume.size, name)

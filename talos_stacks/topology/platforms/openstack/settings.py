@@ -1,4 +1,4 @@
-"""OpenStack: servers made from the Image Factory's openstack image, each on a port with its address."""
+"""The platform settings for OpenStack. Servers boot the Image Factory's openstack image, each on its own port."""
 
 from collections.abc import Mapping
 from typing import Annotated, ClassVar, Literal
@@ -16,42 +16,42 @@ Policy = Literal["anti-affinity", "soft-anti-affinity"]
 
 
 class User(Model):
-    """A user of the identity service."""
+    """A Keystone user. The password is the stack secret `openstackSecret`."""
 
     name: Text
-    """The user's name."""
+    """The user name."""
     project: Text
-    """The name of the project that the cluster is in."""
+    """The name of the project to create the cluster in."""
     domain: Text = "Default"
-    """The domain of the user and of the project."""
+    """The domain of both the user and the project."""
 
 
 class Subnet(Model):
-    """A network that exists."""
+    """An existing network and its subnets."""
 
     id: OpenStackId
-    """The network's id."""
+    """The ID of the existing network."""
     subnet: OpenStackId
-    """The id of its subnet that has the addresses of network.nodes."""
+    """The ID of the subnet that matches the IPv4 range in `network.nodes`."""
     ipv6_subnet: OpenStackId | None = None
-    """The id of that which has those of IPv6, where servers have some."""
+    """The ID of the subnet that matches the IPv6 range in `network.nodes`. Required if the nodes use IPv6."""
 
 
 class ServerGroups(Model):
-    """How the servers of a role keep apart: on hosts of their own, or (soft) where there are enough."""
+    """Server group policies. anti-affinity requires separate hosts, and soft-anti-affinity only prefers them."""
 
     controlplane: Policy = "anti-affinity"
-    """Control planes: two on one host are two votes of etcd that go down together."""
+    """The policy for control plane nodes. Two on one host would be two etcd members that fail together."""
     worker: Policy = "soft-anti-affinity"
-    """Workers."""
+    """The policy for workers. By default, they share hosts only if there are not enough."""
 
     def policy_of(self, machine_type: MachineType) -> Policy:
-        """The policy for machines of a type."""
+        """Return the policy for a machine type."""
         return self.controlplane if machine_type == "controlplane" else self.worker
 
 
 class OpenStackSettings(Platform):
-    """One project in one region. The secret of who asks is openstackSecret in the stack's encrypted configuration."""
+    """One OpenStack project in one region. The password or credential secret is the stack secret `openstackSecret`."""
 
     image_platform: ClassVar[str] = "openstack"
     default_interface: ClassVar[str | None] = "eth0"
@@ -59,55 +59,57 @@ class OpenStackSettings(Platform):
     has_security_groups: ClassVar[bool] = True
 
     kind: Literal["openstack"]
-    """Servers of OpenStack."""
+    """Create the nodes as OpenStack servers."""
     auth_url: Https = Field(examples=["https://cloud.example.net:5000/v3"])
-    """The URL of the identity service."""
+    """The URL of the Keystone identity service."""
     region: Text = Field(examples=["RegionOne"])
-    """The region that everything is in."""
+    """The region to create all resources in."""
     application_credential: OpenStackId | None = None
-    """The id of the application credential that asks; it knows its project."""
+    """The ID of the application credential to authenticate with, which determines the project. Set either this or
+    `user`."""
     user: User | None = None
-    """The user who asks, where that is no application credential."""
+    """The user to authenticate as. Set either this or `applicationCredential`."""
     insecure: Flag = False
-    """Whether to accept certificates of the cloud that no trusted CA has signed."""
+    """Skip TLS certificate verification for the OpenStack APIs."""
     network: Subnet | None = None
-    """The network of the servers. One is made when left out, with a subnet, of which the cloud takes
-    addresses for itself from the last quarter, and a router."""
+    """An existing network for the servers. By default, a network, subnet and router are created, and the cloud takes
+    its own addresses from the last quarter of the subnet."""
     external_network: OpenStackId | None = None
-    """The external network that the router leads to, where the network is made."""
+    """The ID of the external network for the new router. Required unless `network` names an existing network."""
     image_format: Literal["qcow2", "raw"] = "qcow2"
-    """The format of the boot images; clouds with Ceph prefer raw."""
+    """The format of the boot images. Clouds that use Ceph prefer raw."""
     availability_zone: Text | None = None
-    """The availability zone of the servers, where a node names no other."""
+    """The default availability zone for servers. A node can override it."""
     server_groups: ServerGroups = ServerGroups()
-    """How servers are spread over hosts. A server enters its group when it is made."""
+    """How servers are spread across hosts. A server joins its group only when it is created."""
     boot_volume: BootVolume | None = None
-    """The volume that each server boots from; the disk of its flavor when left out."""
+    """The default boot volume for servers. If omitted, servers boot from their flavor's disk."""
     security_groups: Annotated[tuple[OpenStackId, ...], AfterValidator(distinct)] = ()
-    """More security groups of the workers, such as one that lets users in. Each server has one for the cluster."""
+    """The IDs of extra security groups for workers, such as for user traffic. Every server also gets the cluster's own
+    group."""
     routes_pods: Flag = False
-    """Whether pods reach each other without a tunnel, as with Cilium's native routing: ports then let them pass."""
+    """Allow pod addresses on the servers' ports, for a CNI that does not tunnel, such as Cilium with native routing."""
     load_balancer: Flag = False
-    """Whether to make a load balancer for the Kubernetes API, at the address in apiServer.loadBalancers."""
+    """Create a load balancer for the Kubernetes API, at the address in `apiServer.loadBalancers`."""
     load_balancer_pool: OpenStackId | None = None
-    """The pool of a load balancer that exists, such as the one of a kubeadm cluster: control planes are its members."""
+    """The ID of an existing load balancer pool, such as a kubeadm cluster's, to add the control plane nodes to."""
     vip_port: OpenStackId | None = None
-    """The port that keeps network.vip for the control planes, where there is one. One is made when left out."""
+    """The ID of an existing port that reserves `network.vip`. By default, one is created."""
     floating_address: Address | None = Field(default=None, examples=["203.0.113.10"])
-    """A floating address of the project that leads to the load balancer, or else to the VIP."""
+    """A floating IP of the project to attach to the load balancer or, without one, to the VIP."""
 
     def zone_of(self, node: Node) -> str | None:
-        """The availability zone of a server."""
+        """Return a server's availability zone."""
         return (node.availability_zone if isinstance(node, OpenStackNode) else None) or self.availability_zone
 
     def boot_volume_of(self, node: Node) -> BootVolume | None:
-        """The volume that a server boots from; None for the disk of its flavor."""
+        """Return a server's boot volume, or None if it boots from its flavor's disk."""
         return (node.boot_volume if isinstance(node, OpenStackNode) else None) or self.boot_volume
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
-        """The volumes of a server by name."""
-        found = node.volumes if isinstance(node, OpenStackNode) else {}
+        """Return a server's volumes by name."""
+        volumes = node.volumes if isinstance(node, OpenStackNode) else {}
         return {
-            name: LocalVolume.filling(SizedDisk(each.size), each.size, name, each.filesystem)
-            for name, each in found.items()
+            name: LocalVolume.filling(SizedDisk(volume.size), volume.size, name, volume.filesystem)
+            for name, volume in volumes.items()
         }

@@ -1,4 +1,4 @@
-"""Proxmox VE: a virtual machine, its processors and the devices that are passed through to it."""
+"""A Proxmox VE node: a VM with its CPU, disks, network devices and PCI passthrough devices."""
 
 import re
 from typing import Annotated, Any, Literal
@@ -11,7 +11,7 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.types import Flag, Interface, Mac, Text, Whole, matching, text, typed
 from talos_stacks.topology.volume import VolumeName
 
-# Below x86-64-v2, which Talos checks at boot and halts without.
+# CPU types below x86-64-v2. Talos checks for that level at boot and halts without it.
 _OLD_CPUS = frozenset(
     {"486", "pentium", "pentium2", "pentium3", "coreduo", "core2duo", "Conroe", "Penryn", "athlon", "phenom"}
     | {"Opteron_G1", "Opteron_G2", "Opteron_G3", "kvm32", "kvm64", "qemu32", "qemu64", "x86-64-v1"}
@@ -27,37 +27,37 @@ Skylake-Client-IBRS Skylake-Client-noTSX-IBRS Skylake-Client-v4 Skylake-Server S
 Skylake-Server-noTSX-IBRS Skylake-Server-v4 Skylake-Server-v5 Westmere Westmere-IBRS
 """
 _CPUS = tuple(_CPU_NAMES.split())
-"""The others that Proxmox VE has and its provider takes."""
+"""The other CPU types that both Proxmox VE and its provider accept."""
 _CUSTOM_CPU = "custom-.+"
-"""One that somebody has described in Proxmox VE."""
-_SERIAL = 20
-"""Characters of a disk's serial number."""
+"""A custom CPU model defined in Proxmox VE."""
+_MAX_SERIAL_LENGTH = 20
+"""The maximum length of a disk serial number."""
 _SLOTS = tuple(f"hostpci{number}" for number in range(16))
 _MAPPING = r"[A-Za-z][A-Za-z0-9_-]+"
 _MAPPING_NAME = matching(
-    _MAPPING, "the name of a resource mapping", "write letters, digits, - and _, a letter first, such as gpu0"
+    _MAPPING, "a valid resource mapping name", "use letters, digits, - and _, starting with a letter, such as gpu0"
 )
 
 
 def parse_cpu(raw: object) -> str:
-    """Take a CPU type that Proxmox VE has; refuse those that Talos cannot boot on."""
+    """Parse a Proxmox VE CPU type that Talos can boot on."""
     cpu = text(raw, "a CPU type")
     if cpu in _OLD_CPUS:
-        refuse("is a CPU that Talos cannot boot on (it needs x86-64-v2)", "write x86-64-v2-AES or host")
+        refuse("cannot boot Talos, which requires x86-64-v2", "use x86-64-v2-AES or host")
     if cpu not in _CPUS and not re.fullmatch(_CUSTOM_CPU, cpu):
-        cure = f"write x86-64-v2-AES or host, or custom- and the name of a model of your own{near(cpu, _CPUS)}"
-        refuse("is not a CPU type that Proxmox VE has", cure)
+        cure = f"use x86-64-v2-AES, host, or custom-NAME for your own model{near(cpu, _CPUS)}"
+        refuse("is not a Proxmox VE CPU type", cure)
     return cpu
 
 
 def parse_mapping(raw: object) -> str:
-    """Take the name of a PCI resource mapping; refuse a raw PCI address, which an API token may not use."""
-    name = text(raw, "the name of a resource mapping")
+    """Parse a PCI resource mapping name. Reject a raw PCI address, which an API token may not use."""
+    name = text(raw, "a resource mapping name")
     if re.fullmatch(r"([0-9a-fA-F]{4}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}(\.[0-9a-fA-F])?", name):
         refuse(
-            "is a raw PCI address, which Proxmox takes from root's password only, not from an API token",
-            "make a resource mapping in Proxmox (Datacenter, Resource Mappings), list it in platform.pciMappings "
-            "and write its name as mapping",
+            "is a raw PCI address, which Proxmox accepts only with the root password, not with an API token",
+            "create a resource mapping in Proxmox (Datacenter > Resource Mappings), list it in platform.pciMappings "
+            "and use its name here",
         )
     return _MAPPING_NAME(raw)
 
@@ -67,111 +67,112 @@ Vlan = Annotated[Whole, Field(ge=1, le=4094)]
 Mapping = Annotated[str, *typed(parse_mapping, "", _MAPPING)]
 Slot = Annotated[
     str,
-    *typed(matching("|".join(_SLOTS), "a PCI slot", "write hostpci0 to hostpci15, or leave it out"), enum=list(_SLOTS)),
+    *typed(matching("|".join(_SLOTS), "a PCI slot", "use hostpci0 to hostpci15, or remove the key"), enum=list(_SLOTS)),
 ]
 
 
 class PciDevice(Model):
-    """A device of the host that is passed through, by its resource mapping."""
+    """A host PCI device to pass through to the VM."""
 
     mapping: Mapping = Field(examples=["gpu0"])
-    """The resource mapping, one of platform.pciMappings."""
+    """The name of the device's resource mapping, which must be listed in `platform.pciMappings`."""
     device: Slot | None = None
-    """The slot in the VM; the first that is free, from hostpci0, when left out."""
+    """The VM's PCI slot. Defaults to the first free slot, starting at hostpci0."""
     pcie: Flag = True
-    """Whether it is a PCI Express device."""
+    """Pass the device through as PCI Express."""
     rombar: Flag = True
-    """Whether its ROM is visible to the VM."""
+    """Make the device's ROM visible to the VM."""
     xvga: Flag = False
-    """Whether it is the VM's primary graphics card."""
+    """Use the device as the VM's primary GPU."""
 
 
 def _last_octet(data: dict[str, Any]) -> int:
-    """Of the address of IPv4, if there is one."""
+    """Return the last byte of the node's address, preferring IPv4."""
     return int(min(data["addresses"], key=lambda address: int(address.version))) & 0xFF
 
 
 def _with_slots(devices: tuple[PciDevice, ...]) -> tuple[PciDevice, ...]:
-    taken = {device.device for device in devices}
-    free = (slot for slot in _SLOTS if slot not in taken)
-    return tuple(each if each.device else each.model_copy(update={"device": next(free, None)}) for each in devices)
+    used = {pci.device for pci in devices}
+    free = (slot for slot in _SLOTS if slot not in used)
+    return tuple(pci if pci.device else pci.model_copy(update={"device": next(free, None)}) for pci in devices)
 
 
 class DataDisk(Model):
-    """A disk of its own, mounted at /var/mnt/<name>. Talos tells it from the others by its serial number."""
+    """A data disk, mounted at /var/mnt/<name>. Talos identifies it by a serial number derived from its name."""
 
     slot: Annotated[Whole, Field(ge=1, le=30)] = Field(examples=[1])
-    """Its place on the SCSI bus, which it keeps when others go. The system disk has 0."""
+    """The disk's SCSI slot, which stays the same when other disks are removed. The system disk uses slot 0."""
     size: Annotated[Whole, Field(ge=1)] = Field(examples=[100])
-    """Its size in GiB; it can grow."""
+    """The disk size in GiB. It can be increased later."""
     datastore: Text | None = None
-    """Where it lives, if not in platform.datastore."""
+    """The datastore for the disk. Defaults to `platform.datastore`."""
     filesystem: Literal["xfs", "ext4", "none"] = "xfs"
-    """The filesystem; none leaves the disk to others, such as Ceph."""
+    """The filesystem to format the disk with. Use none to leave it raw and unmounted, such as for Ceph."""
 
 
 class NetworkDevice(Model):
-    """One more network interface, behind the one with the node's address. otherLinks says what it is for."""
+    """An additional network device, after the primary one. Configure its addresses in `otherLinks`."""
 
     bridge: Interface | None = Field(default=None, examples=["vmbr1"])
-    """The bridge it is on, where it is not platform.bridge."""
+    """The bridge to attach the device to. Defaults to `platform.bridge`."""
     vlan: Vlan | None = None
-    """Its VLAN tag; none when left out."""
+    """The VLAN tag. By default, the device is untagged."""
     mac: Mac | None = None
-    """Its MAC address; Proxmox VE makes one up."""
+    """The device's MAC address. By default, Proxmox VE generates one."""
 
 
 def serial_of(name: str) -> str:
-    """The serial number of a volume's disk: its name, cut where Proxmox VE takes no more."""
-    return name[:_SERIAL]
+    """Return the serial number of a volume's disk: its name, truncated to the Proxmox VE limit."""
+    return name[:_MAX_SERIAL_LENGTH]
 
 
 class ProxmoxNode(Node):
-    """A virtual machine."""
+    """A Proxmox VE virtual machine."""
 
     cores: Annotated[Whole, Field(ge=1, le=2304)] = Field(examples=[4])
-    """Processor cores; Talos needs 2 on a control plane."""
+    """The number of CPU cores. Talos needs at least 2 on a control plane node."""
     memory: Annotated[Whole, Field(ge=1024)] = Field(examples=[8192])
-    """Memory in MiB, fixed; Talos needs 2048 on a control plane, 1024 on a worker."""
+    """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
     disk_size: Annotated[Whole, Field(ge=10)] = 32
-    """The system disk in GiB; Talos needs 10."""
+    """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
     vm_id: Annotated[Whole, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
-    """The VM's id, 100 or more; the last octet of its address when left out."""
+    """The VM ID, at least 100. Defaults to the last octet of the node's address."""
     host: Text | None = None
-    """The Proxmox node it is made on, where it is not platform.host."""
+    """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing VM."""
     bios: Literal["ovmf", "seabios"] = "ovmf"
-    """Its firmware: UEFI, or the BIOS of old. With another one it is another VM."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
     cpu: Cpu | None = None
-    """Its CPU type, where it is not platform.cpu."""
+    """The VM's CPU type. Defaults to `platform.cpu`."""
     pci: Annotated[tuple[PciDevice, ...], Field(max_length=16), AfterValidator(_with_slots)] = ()
-    """Devices of the host that are passed through."""
+    """Host PCI devices to pass through to the VM."""
     volumes: dict[VolumeName, DataDisk] = Field(default_factory=dict)
-    """Its other disks by name; only workers mount some. They are the VM's: who deletes it deletes them."""
+    """Data disks by name, which only workers can mount. They belong to the VM and are deleted with it."""
     mac: Mac | None = None
-    """The MAC address of its network interface, where a switch or a DHCP server knows it; Proxmox VE makes one up."""
+    """The MAC address of eth0, for when a switch or DHCP server needs a fixed one. By default, Proxmox VE generates
+    one."""
     network_devices: Annotated[tuple[NetworkDevice, ...], Field(max_length=31)] = ()
-    """More network interfaces: eth1, eth2 and so on. They can come and go while it runs."""
+    """Additional network devices, which become eth1, eth2 and so on. They can be changed while the VM runs."""
     adopt: Flag = False
-    """Whether the VM with its vmId is there already: the stack takes it over as it is. Take this out afterwards."""
+    """Import the existing VM with this `vmId` into the stack unchanged. Remove this key after the import."""
     tpm: Flag = False
-    """Whether it has a TPM 2.0, with which disk encryption can seal a key. Decide it before the VM is made."""
+    """Add a TPM 2.0, which can seal a disk encryption key. Set this before the VM is created."""
 
     @property
     def interfaces(self) -> tuple[str, ...]:
-        """The one with its address, and those that the stack file adds."""
+        """The primary interface and the additional network devices."""
         return tuple(f"eth{number}" for number in range(1 + len(self.network_devices)))
 
     @property
     def has_tpm(self) -> bool:
-        """Whether one was asked for."""
+        """Whether the stack file adds a TPM."""
         return self.tpm
 
     @property
     def tpm_setting(self) -> str:
-        """The platform makes one."""
+        """The setting that adds a virtual TPM."""
         return "tpm: true"
 
     @property
     def system_disk_size(self) -> int:
-        """The size that the stack file says."""
+        """The system disk size from the stack file."""
         return self.disk_size

@@ -1,4 +1,4 @@
-"""Proxmox VE: virtual machines made from the Image Factory's nocloud image, addresses through the cloud-init drive."""
+"""The platform settings for Proxmox VE. VMs boot the nocloud image and get addresses from a cloud-init drive."""
 
 from collections import abc
 from typing import Annotated, ClassVar, Literal
@@ -14,81 +14,81 @@ from talos_stacks.topology.volume import LocalVolume
 
 
 def parse_image_format(raw: object) -> str:
-    """Take a disk image format that Proxmox imports as it is."""
-    form = text(raw, "an image format")
-    if form.endswith(".xz"):
-        refuse("is an image that Proxmox cannot unpack", "write qcow2 or raw; the Image Factory has both")
-    if form not in ("qcow2", "raw"):
-        refuse("is not an image format that Proxmox imports", "write qcow2 or raw")
-    return form
+    """Parse a disk image format that Proxmox can import directly."""
+    image_format = text(raw, "an image format")
+    if image_format.endswith(".xz"):
+        refuse("is compressed, and Proxmox cannot unpack it", "use qcow2 or raw; the Image Factory has both")
+    if image_format not in ("qcow2", "raw"):
+        refuse("is not an image format that Proxmox can import", "use qcow2 or raw")
+    return image_format
 
 
 ImageFormat = Annotated[str, *typed(parse_image_format, enum=["qcow2", "raw"])]
 
 
 class ProxmoxSettings(Platform):
-    """One Proxmox VE cluster, reached through its API. The token comes from the stack's encrypted configuration."""
+    """One Proxmox VE cluster. The API token is the stack secret `proxmoxApiToken`."""
 
     image_platform: ClassVar[str] = "nocloud"
     default_interface: ClassVar[str | None] = "eth0"
 
     kind: Literal["proxmox"]
-    """Virtual machines of Proxmox VE."""
+    """Create the nodes as Proxmox VE virtual machines."""
     endpoint: Https = Field(examples=["https://pve.example.internal:8006"])
-    """The API's URL."""
+    """The URL of the Proxmox VE API."""
     insecure: Flag = False
-    """Whether to accept an API certificate that no trusted CA has signed."""
+    """Skip TLS certificate verification for the Proxmox VE API."""
     host: Text = Field(examples=["pve"])
-    """The Proxmox node that VMs are made on, where a node names no other."""
+    """The default Proxmox host to create VMs on. A node can override it."""
     datastore: Text = Field(examples=["local-lvm"])
-    """Where the VMs' disks live."""
+    """The datastore for the VM disks."""
     image_datastore: Text = "local"
-    """Where boot images are downloaded to; it must allow the content type import."""
+    """The datastore that boot images are downloaded to. It must allow the content type import."""
     shared_datastores: Annotated[tuple[Text, ...], AfterValidator(distinct)] = Field(default=(), examples=[["nfs"]])
-    """Which of datastore and imageDatastore all hosts share, such as NFS: one download of an image serves them all."""
+    """Which of `datastore` and `imageDatastore` all hosts share, such as over NFS. An image on a shared datastore is
+    downloaded only once."""
     image_format: ImageFormat = "qcow2"
-    """The format of the boot images: qcow2 or raw."""
+    """The format of the boot images."""
     bridge: Interface = "vmbr0"
-    """The bridge the VMs' network interface is on."""
+    """The bridge for each VM's primary network device."""
     vlan: Vlan | None = None
-    """The VLAN tag of that interface."""
+    """The VLAN tag for each VM's primary network device. By default, it is untagged."""
     dhcp: Flag = False
-    """Whether a DHCP server gives each VM its address, which is reserved there for the node's mac. Without it a
-    cloud-init drive does."""
+    """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
     pool: Text | None = None
-    """The resource pool of the VMs; one with the cluster's name when left out."""
+    """The resource pool for the VMs. Defaults to a pool named after the cluster."""
     cpu: Cpu = "x86-64-v2-AES"
-    """The CPU type of the VMs, where a node names no other."""
+    """The default CPU type for VMs, which must support x86-64-v2. A node can override it."""
     pci_mappings: Annotated[tuple[Mapping, ...], AfterValidator(distinct)] = ()
-    """PCI resource mappings that exist in this Proxmox cluster and that nodes may use."""
+    """The existing PCI resource mappings in the Proxmox cluster that nodes may use."""
 
     @property
     def leases(self) -> bool:
-        """As the stack file says."""
+        """Whether ``dhcp`` is set."""
         return self.dhcp
 
     def host_of(self, node: Node) -> str:
-        """The Proxmox node a VM is made on."""
+        """Return the Proxmox host that a VM is created on."""
         return node.host or self.host if isinstance(node, ProxmoxNode) else self.host
 
     @property
     def shares_images(self) -> bool:
-        """Whether a boot image that one host downloads is there for all."""
+        """Whether a boot image that one host downloads is available to all hosts."""
         return self.image_datastore in self.shared_datastores
 
     def image_host_of(self, node: Node) -> str:
-        """The Proxmox node that downloads a VM's boot image."""
+        """Return the Proxmox host that downloads a VM's boot image."""
         return self.host if self.shares_images else self.host_of(node)
 
     def volumes_of(self, node: Node) -> abc.Mapping[str, LocalVolume]:
-        """The volumes of a VM by name."""
-        found = node.volumes if isinstance(node, ProxmoxNode) else {}
+        """Return a VM's mounted volumes by name."""
+        volumes = node.volumes if isinstance(node, ProxmoxNode) else {}
         return {
-            name: LocalVolume.filling(Disk(serial=serial_of(name)), each.size, name, each.filesystem)
-            for name, each in found.items()
-            if each.filesystem != "none"
+            name: LocalVolume.filling(Disk(serial=serial_of(name)), disk.size, name, disk.filesystem)
+            for name, disk in volumes.items()
+            if disk.filesystem != "none"
         }
 
     def cpu_of(self, node: Node) -> str:
-        """The CPU type of a VM."""
+        """Return a VM's CPU type."""
         return node.cpu or self.cpu if isinstance(node, ProxmoxNode) else self.cpu

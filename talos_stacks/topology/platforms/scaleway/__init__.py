@@ -1,6 +1,6 @@
-"""Scaleway: its settings, its node and its rules."""
+"""The Scaleway platform: settings, node model and rules."""
 
-from talos_stacks.topology import port_forwards as door
+from talos_stacks.topology import port_forwards
 from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.platforms.scaleway import rules
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
@@ -17,19 +17,19 @@ PLATFORM = PlatformKind(
     node=ScalewayNode,
     mode="cloud",
     rules=(
-        Rule(rules.no_machine_holds_a_vip, reads=(("network", "vip"),)),
-        Rule(rules.adopted_instances_are_whole, reads=(_PLATFORM,)),
-        Rule(rules.machines_share_a_network, reads=(_NODES, ("zones", "*", "network"))),
-        Rule(rules.network_has_one_way_out, reads=(_PLATFORM,)),
-        Rule(rules.network_has_one_source, reads=(_PLATFORM,)),
-        Rule(rules.gateway_with_open_ports_is_known, reads=(_PLATFORM,)),
-        Rule(door.every_address_has_a_port, reads=(_PLATFORM, _NODES, (*_BALANCERS, "*"))),
-        Rule(door.old_machines_have_no_port, reads=(_PLATFORM,)),
-        Rule(rules.gateway_has_an_address_inside, reads=(_PLATFORM, ("network", "gateway"))),
-        Rule(rules.private_load_balancer_has_an_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
-        Rule(rules.addresses_can_be_reserved, reads=(_NODES, ("network", "gateway"), (*_BALANCERS, "*"))),
-        Rule(rules.images_are_not_signed, reads=(("images", "*"),)),
-        Rule(rules.block_volumes_are_told_apart),
+        Rule(rules.check_no_vip, reads=(("network", "vip"),)),
+        Rule(rules.check_adopted_instances, reads=(_PLATFORM,)),
+        Rule(rules.check_single_network, reads=(_NODES, ("zones", "*", "network"))),
+        Rule(rules.check_gateway_ip, reads=(_PLATFORM,)),
+        Rule(rules.check_network_source, reads=(_PLATFORM,)),
+        Rule(rules.check_gateway_id, reads=(_PLATFORM,)),
+        Rule(port_forwards.check_port_range, reads=(_PLATFORM, _NODES, (*_BALANCERS, "*"))),
+        Rule(port_forwards.check_no_migration, reads=(_PLATFORM,)),
+        Rule(rules.check_gateway_private_address, reads=(_PLATFORM, ("network", "gateway"))),
+        Rule(rules.check_private_load_balancer_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
+        Rule(rules.check_reserved_addresses, reads=(_NODES, ("network", "gateway"), (*_BALANCERS, "*"))),
+        Rule(rules.check_no_secure_boot, reads=(("images", "*"),)),
+        Rule(rules.check_block_volume_sizes),
     ),
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),

@@ -1,4 +1,4 @@
-"""Scaleway: an Instance, its address in the private network, and the volumes of its own."""
+"""A Scaleway node: an Instance with its private address and volumes."""
 
 from typing import Annotated, Literal
 
@@ -10,65 +10,66 @@ from talos_stacks.topology.types import Text, Whole, matching, typed
 from talos_stacks.topology.volume import VolumeName
 
 _ID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_ID_CURE = "write it as `scw ... list` shows it, without the zone or region"
+_ID_HINT = "use the ID that `scw ... list` shows, without a zone or region prefix"
 
-Id = Annotated[str, *typed(matching(_ID, "an id of Scaleway", _ID_CURE), "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", _ID)]
+Id = Annotated[str, *typed(matching(_ID, "a Scaleway ID", _ID_HINT), "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", _ID)]
 
 
 class RootVolume(Model):
     """The volume that an Instance boots from."""
 
     size: Annotated[Whole, Field(ge=10)] = Field(examples=[20])
-    """Its size in GB; Talos needs 10."""
+    """The volume size in GB. Talos needs at least 10."""
     type: Literal["sbs_volume", "l_ssd"] = "sbs_volume"
-    """Block storage, or the disk of its host, which some types of Instances have."""
+    """The storage type: sbs_volume (block storage) or l_ssd (a local disk, on Instance types that have one)."""
 
 
 class BlockVolume(Model):
-    """A volume of block storage. Talos tells it from the others by its size."""
+    """A block storage volume. Talos identifies it by its size."""
 
     size: Annotated[Whole, Field(ge=5)] = Field(examples=[100])
-    """Its size in GB."""
+    """The volume size in GB, which must differ from the node's other block volumes. It can only grow."""
     iops: Literal[5000, 15000] = 5000
-    """How many operations a second it takes."""
+    """The volume's I/O operations per second."""
     adopt: Id | None = None
-    """The volume that is there already, with what is on it: the stack takes it over. Take this out afterwards."""
+    """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
 
 
 class FilesystemVolume(BlockVolume):
-    """A volume with a filesystem, mounted at /var/mnt/<name>. It can grow."""
+    """A block storage volume with a filesystem, mounted at /var/mnt/<name>."""
 
     filesystem: Literal["xfs", "ext4"] = "xfs"
-    """The filesystem."""
+    """The filesystem to format the volume with."""
 
 
 class Instance(Model):
-    """An Instance that is there already, with what belongs to it alone."""
+    """The IDs of an existing Instance and of the resources that belong only to it."""
 
     id: Id
-    """The Instance (`scw instance server list`)."""
+    """The Instance ID, from `scw instance server list`."""
     private_nic: Id
-    """Its network card in the private network (`scw instance private-nic list`)."""
+    """The ID of the Instance's private NIC, from `scw instance private-nic list`."""
     address: Id
-    """The address that is reserved for it there (`scw ipam ip list`)."""
+    """The ID of the Instance's reserved private address, from `scw ipam ip list`."""
 
 
 class ScalewayNode(Node):
-    """An Instance without a public address."""
+    """A Scaleway Instance without a public address."""
 
     type: Text = Field(examples=["PRO2-XXS"])
-    """The type of the Instance; Talos needs 2 processors and 2 GB on a control plane, 1 GB on a worker."""
+    """The Instance type. Talos needs 2 vCPUs and 2 GB of memory on a control plane node, and 1 GB on a worker."""
     root_volume: RootVolume | None = None
-    """The volume it boots from, where it is not platform.rootVolume."""
+    """The volume that the Instance boots from. Defaults to `platform.rootVolume`."""
     ephemeral: BlockVolume | None = None
-    """A volume for /var: images, logs and emptyDir, on a control plane etcd. On the root volume when left out."""
+    """A separate volume for /var, which holds images, logs, emptyDir volumes and etcd data. By default, /var is on the
+    root volume."""
     volumes: dict[VolumeName, FilesystemVolume] = Field(default_factory=dict)
-    """The volumes of a worker by name. They are deleted with its entry, and kept when the Instance is replaced."""
+    """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their entry."""
 
     adopt: Instance | None = None
-    """The Instance that is there already: the stack takes it over as it is. Take this out afterwards."""
+    """An existing Instance to import into the stack unchanged. Remove this key after the import."""
 
     @property
     def system_disk_size(self) -> int | None:
-        """Known where a volume is said here."""
+        """The root volume size, if the node sets its own."""
         return self.root_volume.size if self.root_volume else None

@@ -1,4 +1,4 @@
-"""What must go together on Scaleway."""
+"""Validation rules for Scaleway."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
@@ -9,12 +9,12 @@ from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 from talos_stacks.topology.port_forwards import ways
 from talos_stacks.topology.topology import Topology
 
-_KEPT = 2
-"""Addresses at either end of a private network that Scaleway gives to nobody."""
+_RESERVED_PER_END = 2
+"""The number of addresses that Scaleway reserves at each end of a private network."""
 
 
 def _settings(topology: Topology) -> ScalewaySettings:
-    assert isinstance(topology.platform, ScalewaySettings)  # noqa: S101 - PLATFORMS has chosen these rules by its kind
+    assert isinstance(topology.platform, ScalewaySettings)  # noqa: S101 - these rules run only for this platform
     return topology.platform
 
 
@@ -23,13 +23,13 @@ def _nodes(topology: Topology) -> Iterator[tuple[int, ScalewayNode]]:
 
 
 def balanced(topology: Topology) -> list[IPv4Address]:
-    """The addresses of load balancers that are in the private network."""
-    found = (address for address in topology.api_server.load_balancers if isinstance(address, IPv4Address))
-    return [address for address in found if topology.network.network_of(address)]
+    """Return the load balancer addresses that are in the private network."""
+    addresses = (address for address in topology.api_server.load_balancers if isinstance(address, IPv4Address))
+    return [address for address in addresses if topology.network.network_of(address)]
 
 
 def taken(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """The public address, its ports and the bucket that a stack uses, and no other can."""
+    """Return the public address, gateway ports and bucket that the stack uses exclusively."""
     settings = _settings(topology)
     return {
         "platform.talosApi.open": list(ways(topology).values()),
@@ -38,95 +38,95 @@ def taken(topology: Topology) -> Mapping[str, Sequence[str]]:
     }
 
 
-def no_machine_holds_a_vip(topology: Topology) -> Iterator[Finding]:
-    """A private network delivers to the addresses that its own DHCP server gave away, and limits gratuitous ARP."""
+def check_no_vip(topology: Topology) -> Iterator[Finding]:
+    """Reject a VIP. A private network delivers only to addresses from its own DHCP, and limits gratuitous ARP."""
     if topology.network.vip:
-        message = "cannot move between machines on Scaleway: a private network knows each address by one Instance"
-        cure = "take it out, write it into apiServer.loadBalancers and endpoint, and platform.loadBalancer: LB-S"
+        message = "cannot fail over on Scaleway, where a private network binds each address to one Instance"
+        cure = "move the address to apiServer.loadBalancers and endpoint, and set platform.loadBalancer: LB-S"
         yield Finding.at(("network", "vip"), topology.network.vip, message, cure)
 
 
-def adopted_instances_are_whole(topology: Topology) -> Iterator[Finding]:
-    """An Instance is adopted in the network that it is in, with the volumes that it has: new ones would be attached."""
+def check_adopted_instances(topology: Topology) -> Iterator[Finding]:
+    """Require an imported Instance to name its existing network and volumes, because new ones would be attached."""
     settings = _settings(topology)
     for index, node in _nodes(topology):
         if node.adopt and settings.makes_a_network:
-            message = f"is to be made, and {node.name}, which is adopted, is in one that exists"
-            cure = "name that one in platform.privateNetwork, or its foundation in platform.foundation"
+            message = f"is required to adopt {node.name}, which is in an existing network"
+            cure = "set it to that network, or set platform.foundation to the network's foundation"
             yield Finding.at(("platform", "privateNetwork"), NOTHING, message, cure)
         volumes = [(("volumes", name), volume) for name, volume in node.volumes.items()]
         for place, volume in [(("ephemeral",), node.ephemeral), *volumes]:
             if node.adopt and volume and volume.adopt is None:
-                message = f"is missing: it would be a new volume, and {node.name} is adopted as it is"
-                cure = "name that which it has (`scw block volume list`), or leave it out until later"
+                message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
+                cure = "set the existing volume's ID (`scw block volume list`), or add the volume later"
                 yield Finding.at(("nodes", index, *place, "adopt"), NOTHING, message, cure)
 
 
-def machines_share_a_network(topology: Topology) -> Iterator[Finding]:
-    """All Instances are in one private network."""
-    cure = "put all Instances into one"
+def check_single_network(topology: Topology) -> Iterator[Finding]:
+    """Require all Instances to be in one private network."""
+    cure = "put all Instances in one network"
     count = sum(network.version == 4 for network in topology.network.nodes)
     if count > 1:
-        message = f"has {count} networks, and the Instances are in one private network"
+        message = f"has {count} networks, but all Instances are in one private network"
         yield Finding.at(("network", "nodes"), NOTHING, message, cure)
     for name, zone in topology.zones.items():
         if zone.network is not None and zone.network not in topology.network.nodes:
-            message = f"of {name} is a network of its own, and the Instances are in one private network"
+            message = f"is a separate network for {name}, but all Instances are in one private network"
             yield Finding.at(("zones", name, "network"), zone.network, message, cure)
 
 
-def network_has_one_way_out(topology: Topology) -> Iterator[Finding]:
-    """A network that is made gets a gateway; one that exists has its own, and its VPC."""
+def check_gateway_ip(topology: Topology) -> Iterator[Finding]:
+    """Require a gateway IP for a new network, and reject a gateway IP or VPC for an existing one."""
     settings = _settings(topology)
     ip, path = settings.gateway.ip, ("platform", "gateway", "ip")
     if settings.makes_a_network:
         if ip is None:
-            message = "is missing, and without a gateway the network that is made here reaches no Image Factory"
-            cure = "give the id of the address (`scw vpc-gw ip list`), platform.foundation or platform.privateNetwork"
+            message = "is required to create the gateway, without which the new network cannot reach the Image Factory"
+            cure = "set the address's ID (`scw vpc-gw ip list`), or set platform.foundation or platform.privateNetwork"
             yield Finding.at(path, NOTHING, message, cure)
         return
     source = "foundation" if settings.foundation else "privateNetwork"
-    message = f"is for a network that is made, and platform.{source} names one"
+    message = f"applies only to a new network, but platform.{source} names an existing one"
     for place, value in ((path, ip), (("platform", "vpc"), settings.vpc)):
         if value is not None:
-            yield Finding.at(place, value, message, "leave one of them out")
+            yield Finding.at(place, value, message, "remove one of them")
 
 
-def network_has_one_source(topology: Topology) -> Iterator[Finding]:
-    """The private network of a foundation is the one that machines are in."""
+def check_network_source(topology: Topology) -> Iterator[Finding]:
+    """Reject a private network together with a foundation, which already provides one."""
     settings = _settings(topology)
     if settings.foundation and settings.private_network:
-        message = f"is named, and so is the foundation of {settings.foundation}, which has one"
+        message = f"conflicts with the foundation {settings.foundation}, which provides the private network"
         path = ("platform", "privateNetwork")
-        yield Finding.at(path, settings.private_network, message, "leave one of them out")
+        yield Finding.at(path, settings.private_network, message, "remove one of them")
 
 
-def gateway_with_open_ports_is_known(topology: Topology) -> Iterator[Finding]:
-    """Ports that stay open are resources, which need its id. For a run it is looked for by its address."""
+def check_gateway_id(topology: Topology) -> Iterator[Finding]:
+    """Require the gateway ID for permanent port forwards, which are resources. Temporary ones find it by address."""
     settings = _settings(topology)
     if settings.door is True and settings.private_network and settings.gateway.id is None:
-        message = "is missing, and ports of a gateway that is there already are to stay open"
-        cure = "give it (`scw vpc-gw gateway list`), or write platform.talosApi.open: during-up"
+        message = "is required to keep ports open on an existing gateway"
+        cure = "set it (`scw vpc-gw gateway list`), or set platform.talosApi.open: during-up"
         yield Finding.at(("platform", "gateway", "id"), NOTHING, message, cure)
 
 
-def gateway_has_an_address_inside(topology: Topology) -> Iterator[Finding]:
-    """It is reserved before any machine asks for one."""
+def check_gateway_private_address(topology: Topology) -> Iterator[Finding]:
+    """Require a private address for a new gateway, so that it is reserved before any Instance can take it."""
     if _settings(topology).makes_a_network and topology.network.gateway is None:
-        message = "is missing, and the public gateway gets its address in the private network from here"
-        yield Finding.at(("network", "gateway"), NOTHING, message, "give one that is free, such as 172.16.20.2")
+        message = "is required as the public gateway's address in the private network"
+        yield Finding.at(("network", "gateway"), NOTHING, message, "use a free address, such as 172.16.20.2")
 
 
-def private_load_balancer_has_an_address(topology: Topology) -> Iterator[Finding]:
-    """The certificate of the API names the address, so it is known before the load balancer is there."""
+def check_private_load_balancer_address(topology: Topology) -> Iterator[Finding]:
+    """Require one address for a new load balancer, because the API server certificate needs it in advance."""
     count = len(balanced(topology))
     if _settings(topology).load_balancer and count != 1:
-        message = f"has {count or 'no'} addresses in network.nodes, where platform.loadBalancer makes one load balancer"
-        yield Finding.at(("apiServer", "loadBalancers"), NOTHING, message, "give it one that is free")
+        message = f"has {count or 'no'} addresses in network.nodes, but platform.loadBalancer needs exactly one"
+        yield Finding.at(("apiServer", "loadBalancers"), NOTHING, message, "list one free address")
 
 
-def addresses_can_be_reserved(topology: Topology) -> Iterator[Finding]:
-    """Scaleway gives away neither the first two addresses of a private network nor the last two."""
+def check_reserved_addresses(topology: Topology) -> Iterator[Finding]:
+    """Reject the first two and last two addresses of a private network, which Scaleway reserves."""
     gateway = topology.network.gateway
     for path, address in ((("network", "gateway"), gateway), *reserved(topology)):
         network = topology.network.network_of(address) if address else None
@@ -135,16 +135,16 @@ def addresses_can_be_reserved(topology: Topology) -> Iterator[Finding]:
 
 
 def kept(path: Path, address: IPv4Address, network: IPv4Network) -> Iterator[Finding]:
-    """Yield what is wrong with an address that Scaleway keeps of a private network."""
-    place = int(address) - int(network.network_address)
-    if place < _KEPT or place >= network.num_addresses - _KEPT:
-        first, last = network.network_address + _KEPT, network.broadcast_address - _KEPT
-        message = f"cannot be reserved: Scaleway keeps the first two and the last two addresses of {network}"
-        yield Finding.at(path, address, message, f"take one from {first} to {last}")
+    """Report an address that Scaleway reserves in a private network."""
+    offset = int(address) - int(network.network_address)
+    if offset < _RESERVED_PER_END or offset >= network.num_addresses - _RESERVED_PER_END:
+        first, last = network.network_address + _RESERVED_PER_END, network.broadcast_address - _RESERVED_PER_END
+        message = f"is not available: Scaleway reserves the first two and last two addresses of {network}"
+        yield Finding.at(path, address, message, f"use an address from {first} to {last}")
 
 
 def reserved(topology: Topology) -> Iterator[tuple[Path, IPv4Address]]:
-    """Yield the addresses that load balancers and nodes get, with their places."""
+    """Yield the addresses to reserve for load balancers and nodes, with their paths."""
     for index, address in enumerate(topology.api_server.load_balancers):
         if isinstance(address, IPv4Address):
             yield ("apiServer", "loadBalancers", index), address
@@ -153,21 +153,21 @@ def reserved(topology: Topology) -> Iterator[tuple[Path, IPv4Address]]:
             yield ("nodes", index, "address"), node.address
 
 
-def images_are_not_signed(topology: Topology) -> Iterator[Finding]:
-    """Instances start without secure boot."""
+def check_no_secure_boot(topology: Topology) -> Iterator[Finding]:
+    """Reject Secure Boot images, because Instances boot without Secure Boot."""
     for name, image in topology.images.items():
         if image.secure_boot:
-            message = "is not to be had on Scaleway: the Image Factory signs no image for it"
-            yield Finding.at(("images", name, "secureBoot"), True, message, "leave it out")
+            message = "is not supported on Scaleway, for which the Image Factory signs no image"
+            yield Finding.at(("images", name, "secureBoot"), True, message, "remove it")
 
 
-def block_volumes_are_told_apart(topology: Topology) -> Iterator[Finding]:
-    """The volumes of an Instance differ in size: the names of devices change with the order in which they come."""
+def check_block_volume_sizes(topology: Topology) -> Iterator[Finding]:
+    """Require an Instance's volumes to differ in size, because device names depend on the attach order."""
     for index, node in _nodes(topology):
-        seen = {node.ephemeral.size: "ephemeral"} if node.ephemeral else {}
+        by_size = {node.ephemeral.size: "ephemeral"} if node.ephemeral else {}
         for name, volume in node.volumes.items():
-            if volume.size in seen:
-                message = f"GB is also the size of {seen[volume.size]}, and Talos tells volumes apart by their size"
+            if volume.size in by_size:
+                message = f"GB is also the size of {by_size[volume.size]}, and Talos identifies volumes by size"
                 path = ("nodes", index, "volumes", name, "size")
-                yield Finding.at(path, volume.size, message, f"write {volume.size + 1}, or another size")
-            seen.setdefault(volume.size, name)
+                yield Finding.at(path, volume.size, message, f"use another size, such as {volume.size + 1}")
+            by_size.setdefault(volume.size, name)

@@ -1,4 +1,4 @@
-"""Scaleway: Instances made from the Image Factory's scaleway image, in a private network without public addresses."""
+"""The platform settings for Scaleway. Instances boot the scaleway image in a private network."""
 
 from collections.abc import Mapping
 from ipaddress import IPv4Address
@@ -16,12 +16,12 @@ from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 _ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
 _BUCKET = r"[a-z0-9]([a-z0-9-]{1,61}[a-z0-9])"
 _STACK = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}"
-_STACK_CURE = "write it as in Pulumi.<name>.yaml"
-_BUCKET_CURE = "use 3 to 63 small letters, digits and hyphens"
+_STACK_HINT = "use the <name> of Pulumi.<name>.yaml"
+_BUCKET_HINT = "use 3 to 63 lowercase letters, digits and hyphens"
 
-Zone = Annotated[str, *typed(matching(_ZONE, "a zone of Scaleway", "write one such as fr-par-1"), "fr-par-1", _ZONE)]
-StackName = Annotated[str, *typed(matching(_STACK, "the name of a stack", _STACK_CURE), "staging-foundation", _STACK)]
-Bucket = Annotated[str, *typed(matching(_BUCKET, "the name of a bucket", _BUCKET_CURE), "talos-images", _BUCKET)]
+Zone = Annotated[str, *typed(matching(_ZONE, "a Scaleway zone", "use a zone such as fr-par-1"), "fr-par-1", _ZONE)]
+StackName = Annotated[str, *typed(matching(_STACK, "a valid stack name", _STACK_HINT), "staging-foundation", _STACK)]
+Bucket = Annotated[str, *typed(matching(_BUCKET, "a valid bucket name", _BUCKET_HINT), "talos-images", _BUCKET)]
 Policy = Literal["enforced", "optional"]
 
 
@@ -31,123 +31,123 @@ def region_of(zone: str) -> str:
 
 
 class Gateway(Model):
-    """The public gateway: the only way out of the private network, and into it."""
+    """The public gateway, which is the only route into and out of the private network."""
 
     address: Address = Field(examples=["203.0.113.10"])
-    """Its public address. It is in the certificates of the machines, so it is reserved before they are made."""
+    """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
     ip: Id | None = None
-    """The id of that address (`scw vpc-gw ip create`). The gateway is made with it, unless platform.foundation or
-    platform.privateNetwork has one already."""
+    """The ID of the public address, from `scw vpc-gw ip create`. Required to create a gateway, and not allowed with
+    `platform.foundation` or `platform.privateNetwork`."""
     type: Text = "VPC-GW-S"
-    """The type of the gateway, where it is made."""
+    """The Scaleway gateway type, if the stack creates the gateway."""
     id: Id | None = None
-    """The id of the gateway of platform.privateNetwork, for talosApi.open: true."""
+    """The ID of the existing gateway of `platform.privateNetwork`. Required for `talosApi.open: true`."""
 
 
 class TalosApi(Model):
-    """The way to the machines from outside of the private network: ports of the gateway, open to the whole Internet."""
+    """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
 
     open: Door = False
-    """Whether they are open: true as long as it stands here, during-up while `make up` is at work. Machines are reached
-    through them then, and at their private addresses otherwise."""
+    """When the port forwards are open: always (true), only while `make up` runs (during-up), or never (false). With
+    false, nodes are reached at their private addresses."""
 
 
 class PlacementGroups(Model):
-    """Whether the Instances of a role must be on hosts of their own (enforced), or where there are enough."""
+    """Placement group modes. enforced requires separate hosts, and optional only prefers them."""
 
     controlplane: Policy = "enforced"
-    """Control planes: two on one host are two votes of etcd that go down together."""
+    """The mode for control plane nodes. Two on one host would be two etcd members that fail together."""
     worker: Policy = "optional"
-    """Workers."""
+    """The mode for workers. By default, they share hosts only if there are not enough."""
 
     def mode_of(self, machine_type: MachineType) -> Policy:
-        """The mode for machines of a type."""
+        """Return the mode for a machine type."""
         return self.controlplane if machine_type == "controlplane" else self.worker
 
 
 class ScalewaySettings(Platform):
-    """One project in one zone. Who asks is scalewayAccessKey with scalewaySecretKey in the stack's encrypted
-    configuration."""
+    """One Scaleway project in one zone. The API credentials are the stack secrets `scalewayAccessKey` and
+    `scalewaySecretKey`."""
 
     image_platform: ClassVar[str] = "scaleway"
     default_interface: ClassVar[str | None] = "eth1"
 
     kind: Literal["scaleway"]
-    """Instances of Scaleway."""
+    """Create the nodes as Scaleway Instances."""
     project: Id = Field(examples=["2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"])
-    """The id of the project that everything is in."""
+    """The ID of the Scaleway project for all resources."""
     zone: Zone = Field(examples=["fr-par-1"])
-    """The zone that everything is in, with its region."""
+    """The zone for all resources, which also determines the region."""
     foundation: StackName | None = Field(default=None, examples=["staging-foundation"])
-    """The stack whose foundation the machines stand on, this one where the same file has it: in its private network,
-    behind its gateway. Without it a cluster has a private network of its own."""
+    """The stack whose foundation provides the private network and gateway; it can be this stack. By default, the
+    cluster has its own network."""
     vpc: Id | None = None
-    """The VPC in which the private network is made. One is made too when left out."""
+    """The ID of the VPC to create the private network in. By default, a new VPC is created."""
     private_network: Id | None = None
-    """A private network that exists, with the addresses of network.nodes and a gateway that pushes its default route.
-    One is made when left out."""
+    """The ID of an existing private network that matches `network.nodes` and has a gateway that advertises the default
+    route. By default, a network is created."""
     gateway: Gateway
-    """The public gateway."""
+    """The public gateway of the private network."""
     talos_api: TalosApi = TalosApi()
-    """The way to the machines from outside."""
+    """Gateway port forwards for reaching the nodes from outside the private network. They are closed by default."""
     load_balancer: Text | None = Field(default=None, examples=["LB-S"])
-    """The type of the private load balancer to make for the Kubernetes API, at the address in
-    apiServer.loadBalancers."""
+    """The type of private load balancer to create for the Kubernetes API, at the address in `apiServer.loadBalancers`.
+    If omitted, none is created."""
     placement_groups: PlacementGroups = PlacementGroups()
-    """How Instances are spread over hosts. An Instance enters its group when it is made."""
+    """How Instances are spread across hosts. An Instance joins its group only when it is created."""
     root_volume: RootVolume = RootVolume(size=20)
-    """The volume that each Instance boots from, where a node names no other."""
+    """The default boot volume for Instances, which is 20 GB of block storage. A node can override it."""
     image_bucket: Bucket | None = None
-    """The name of the bucket that boot images are imported from, which is made. Names are shared with all of Scaleway:
-    <cluster>-images-<beginning of the project> when left out."""
+    """The name of the bucket to create for importing boot images. Defaults to <cluster>-images-<start of the project
+    ID>, because bucket names are global."""
 
     @property
     def leases(self) -> bool:
-        """The private network reserves an address for each Instance."""
+        """Always true: the private network reserves an address for each Instance."""
         return True
 
     @property
     def region(self) -> str:
-        """The region of the zone."""
+        """The region that the zone is in."""
         return region_of(self.zone)
 
     @property
     def stands_on(self) -> str | None:
-        """As the stack file says."""
+        """The value of ``foundation``."""
         return self.foundation
 
     @property
     def makes_a_network(self) -> bool:
-        """Whether the cluster has a private network of its own, with a gateway."""
+        """Whether the cluster creates its own private network and gateway."""
         return self.foundation is None and self.private_network is None
 
     @property
     def entrances(self) -> tuple[IPv4Address, ...]:
-        """The gateway."""
+        """The gateway's public address."""
         return (self.gateway.address,)
 
     @property
     def door(self) -> Door:
-        """As the stack file says."""
+        """The value of ``talosApi.open``."""
         return self.talos_api.open
 
     def bucket_of(self, cluster: str) -> str:
-        """The name of the bucket for boot images."""
+        """Return the name of the boot image bucket."""
         return self.image_bucket or f"{cluster}-images-{self.project[:8]}"
 
     def root_volume_of(self, node: Node) -> RootVolume:
-        """The volume that an Instance boots from."""
+        """Return the volume that an Instance boots from."""
         return (node.root_volume if isinstance(node, ScalewayNode) else None) or self.root_volume
 
     def ephemeral_of(self, node: Node) -> SizedDisk | None:
-        """The volume for /var."""
-        found = node.ephemeral if isinstance(node, ScalewayNode) else None
-        return _disk(found) if found else None
+        """Return the separate volume for /var, if any."""
+        ephemeral = node.ephemeral if isinstance(node, ScalewayNode) else None
+        return _disk(ephemeral) if ephemeral else None
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
-        """The volumes of an Instance by name."""
-        found = node.volumes if isinstance(node, ScalewayNode) else {}
-        return {name: _local(name, volume) for name, volume in found.items()}
+        """Return an Instance's volumes by name."""
+        volumes = node.volumes if isinstance(node, ScalewayNode) else {}
+        return {name: _local(name, volume) for name, volume in volumes.items()}
 
 
 def _disk(volume: BlockVolume) -> SizedDisk:
@@ -155,6 +155,6 @@ def _disk(volume: BlockVolume) -> SizedDisk:
 
 
 def _local(name: str, volume: FilesystemVolume) -> LocalVolume:
-    # A little less than the volume: some of a disk is the partition table's.
-    wanted = Volume.model_construct(disk=name, min_size=f"{volume.size * 99 // 100}GB", filesystem=volume.filesystem)
-    return LocalVolume(name, wanted, _disk(volume))
+    # Ask for slightly less than the whole disk, to leave room for the partition table.
+    settings = Volume.model_construct(disk=name, min_size=f"{volume.size * 99 // 100}GB", filesystem=volume.filesystem)
+    return LocalVolume(name, settings, _disk(volume))

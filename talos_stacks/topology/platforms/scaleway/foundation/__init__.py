@@ -1,4 +1,4 @@
-"""What stands before a cluster: the key ``foundation`` of a stack file, and what is told of it to who builds on it."""
+"""The ``foundation`` key of a stack file: shared infrastructure for clusters, and the outputs that they read."""
 
 from talos_stacks.topology.platforms.scaleway.foundation.compatibility import misplaced
 from talos_stacks.topology.platforms.scaleway.foundation.loader import load_foundation

@@ -1,4 +1,4 @@
-"""Whether a cluster fits the foundation that it stands on."""
+"""Check that a cluster's settings match its foundation."""
 
 from collections.abc import Iterator
 
@@ -10,38 +10,38 @@ from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 from talos_stacks.topology.topology import Topology
 
 
-def misplaced(topology: Topology, ground: Foundation | Outputs) -> Iterator[Finding]:
-    """Yield what a stack file says otherwise than its foundation, as that is written or as it is."""
+def misplaced(topology: Topology, foundation: Foundation | Outputs) -> Iterator[Finding]:
+    """Yield the cluster settings that contradict its foundation's stack file or outputs."""
     settings = topology.platform
-    assert isinstance(settings, ScalewaySettings)  # noqa: S101 - no other platform has a foundation
-    if settings.project != ground.project:
-        message = f"is not the project of the foundation, which is {ground.project}"
-        yield Finding.at(("platform", "project"), settings.project, message, "write that one")
-    if settings.region != ground.region:
-        message = f"is not in the region of the foundation, which is {ground.region}"
-        yield Finding.at(("platform", "zone"), settings.zone, message, "write a zone there")
-    if ground.gateway and settings.gateway.address != ground.gateway.address:
-        message = f"is not the address of the foundation's gateway, which is {ground.gateway.address}"
-        yield Finding.at(("platform", "gateway", "address"), settings.gateway.address, message, "write that one")
+    assert isinstance(settings, ScalewaySettings)  # noqa: S101 - only Scaleway has foundations
+    if settings.project != foundation.project:
+        message = f"differs from the foundation's project {foundation.project}"
+        yield Finding.at(("platform", "project"), settings.project, message, "use the foundation's project")
+    if settings.region != foundation.region:
+        message = f"is not in the foundation's region {foundation.region}"
+        yield Finding.at(("platform", "zone"), settings.zone, message, "use a zone in that region")
+    if foundation.gateway and settings.gateway.address != foundation.gateway.address:
+        message = f"differs from the foundation's gateway address {foundation.gateway.address}"
+        yield Finding.at(("platform", "gateway", "address"), settings.gateway.address, message, "use that address")
     (nodes,) = topology.network.nodes
-    foundation = ("platform", "foundation")
-    if not ground.network:
-        message, cure = "has no private network for machines", "give its stack file foundation.network"
-        yield Finding.at(foundation, settings.foundation, message, cure)
-    elif not ground.gateway:
-        message = "has no gateway, and without one machines reach no registry"
-        cure = "give its stack file foundation.gateway, with its id if there is one already"
-        yield Finding.at(foundation, settings.foundation, message, cure)
-    if ground.network and nodes != ground.network.subnet:
-        message = f"is not the private network of the foundation, which is {ground.network.subnet}"
-        yield Finding.at(("network", "nodes"), nodes, message, "write that one")
-    yield from _taken(topology, ground)
+    path = ("platform", "foundation")
+    if not foundation.network:
+        message, cure = "has no private network for the nodes", "add foundation.network to its stack file"
+        yield Finding.at(path, settings.foundation, message, cure)
+    elif not foundation.gateway:
+        message = "has no gateway, so the nodes cannot reach any registry"
+        cure = "add foundation.gateway to its stack file, with an id if the gateway already exists"
+        yield Finding.at(path, settings.foundation, message, cure)
+    if foundation.network and nodes != foundation.network.subnet:
+        message = f"differs from the foundation's private network {foundation.network.subnet}"
+        yield Finding.at(("network", "nodes"), nodes, message, "use that network")
+    yield from _address_conflicts(topology, foundation)
 
 
-def _taken(topology: Topology, ground: Foundation | Outputs) -> Iterator[Finding]:
-    """Scaleway would say it only when everything else is made."""
-    inside = {ground.gateway.inside: "gateway"} if ground.gateway else {}
-    inside |= {ground.database.address: "database"} if ground.database else {}
+def _address_conflicts(topology: Topology, foundation: Foundation | Outputs) -> Iterator[Finding]:
+    """Report addresses that the foundation already uses. Scaleway would do so only after creating everything else."""
+    in_use = {foundation.gateway.inside: "gateway"} if foundation.gateway else {}
+    in_use |= {foundation.database.address: "database"} if foundation.database else {}
     for path, address in reserved(topology):
-        if address in inside:
-            yield Finding.at(path, address, f"is that of the foundation's {inside[address]}", "write one that is free")
+        if address in in_use:
+            yield Finding.at(path, address, f"is used by the foundation's {in_use[address]}", "use a free address")

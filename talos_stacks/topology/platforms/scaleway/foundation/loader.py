@@ -1,4 +1,4 @@
-"""From the stack file's raw value to a foundation, or to everything that is wrong with it at once."""
+"""Validate the raw ``foundation`` value of a stack file, reporting all errors at once."""
 
 from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.loader import TopologyError
@@ -8,18 +8,18 @@ from talos_stacks.topology.platforms.scaleway.foundation.rules import RULES
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation
 
 
-class _Key(Model):
-    """The place in the stack file that all others begin with."""
+class _Root(Model):
+    """Wraps the foundation, so that the path of every finding starts with ``foundation``."""
 
     foundation: Foundation
 
 
 def load_foundation(raw: object) -> Foundation:
-    """Check the value of the key ``foundation`` of a stack file. Raises TopologyError with every fault of it."""
+    """Validate the ``foundation`` value of a stack file. Raise TopologyError with all of its errors."""
     draft = Draft({"foundation": raw})
-    faults, found = parse(draft, _Key)
-    if found is not None:
-        faults += apply(RULES, found.foundation, draft)[0]
-    if faults or found is None:
-        raise TopologyError(dict.fromkeys(faults))
-    return found.foundation
+    errors, root = parse(draft, _Root)
+    if root is not None:
+        errors += apply(RULES, root.foundation, draft)[0]
+    if errors or root is None:
+        raise TopologyError(dict.fromkeys(errors))
+    return root.foundation

@@ -1,4 +1,4 @@
-"""What a foundation tells those who build on it: the output ``foundation`` of its stack. Nothing in it is a secret."""
+"""The ``foundation`` stack output, which dependent clusters read. It contains no secrets."""
 
 from __future__ import annotations
 
@@ -12,19 +12,18 @@ from talos_stacks.topology.platforms.scaleway.node import Id
 from talos_stacks.topology.types import Address, Network, Text
 
 OUTPUT = "foundation"
-"""The name of the output."""
+"""The name of the stack output."""
 
 
 class NetworkOutput(Model):
-    """The private network; ``id`` has its region before it."""
+    """The private network. ``id`` is prefixed with the region."""
 
     id: Text
     subnet: Network
 
 
 class GatewayOutput(Model):
-    """The public gateway: its address outside, and the one in the private network where that is known. ``id`` has its
-    zone before it."""
+    """The public gateway, with its public address and, if known, its private one. ``id`` is prefixed with the zone."""
 
     id: Text
     address: Address
@@ -32,7 +31,7 @@ class GatewayOutput(Model):
 
 
 class DatabaseOutput(Model):
-    """Where the database is and who may use it; ``secret`` is the id of the secret that has the password."""
+    """The database's connection details. ``secret`` is the ID of the secret that holds the password."""
 
     address: Address
     port: int
@@ -42,7 +41,7 @@ class DatabaseOutput(Model):
 
 
 class Outputs(Model):
-    """Every part that there is. Buckets are told by name, the registry by its endpoint, secrets by their ids."""
+    """The foundation's resources. Buckets are given by name, the registry by endpoint, and secrets by ID."""
 
     project: Id
     region: Text
@@ -55,26 +54,26 @@ class Outputs(Model):
 
 
 def read_outputs(raw: object, stack: str) -> Outputs:
-    """Take the output of another stack. Raises TopologyError, which says at ``platform.foundation`` what is missing."""
+    """Parse another stack's output. Raise TopologyError at ``platform.foundation`` if it is missing or incompatible."""
     try:
         return Outputs.model_validate(raw)
     except ValidationError as error:
-        parts = dict.fromkeys(str(each["loc"][0]) for each in error.errors() if each["loc"])
-        message = f"has a foundation of another release ({', '.join(parts)})" if raw else "has no foundation"
-    cure = f"bring it up first: `make up STACK={stack}`"
+        keys = ", ".join(dict.fromkeys(str(detail["loc"][0]) for detail in error.errors() if detail["loc"]))
+        message = f"has foundation outputs from another release ({keys})" if raw else "has no foundation outputs"
+    cure = f"deploy it first: `make up STACK={stack}`"
     raise TopologyError([Finding.at(("platform", "foundation"), stack, message, cure)])
 
 
 def check_outputs(foundation: Foundation, raw: object) -> None:
-    """Look at what a stack is to tell. Raises TopologyError where a part that exists is not what the file says."""
+    """Validate a foundation's own outputs. Raise TopologyError if an existing resource does not match the file."""
     try:
-        found = Outputs.model_validate(raw)
+        outputs = Outputs.model_validate(raw)
     except ValidationError as error:
-        places = dict.fromkeys(tuple(each["loc"]) for each in error.errors())
-        cure = "name another one, or leave its id out"
-        message = "is not known of the part that exists"
+        places = dict.fromkeys(tuple(detail["loc"]) for detail in error.errors())
+        cure = "use another resource, or remove its id"
+        message = "cannot be determined from the existing resource"
         raise TopologyError(Finding.at((OUTPUT, *place), NOTHING, message, cure) for place in places) from None
-    if foundation.network and found.network and found.network.subnet != foundation.network.subnet:
-        message = f"is not that of foundation.network.id, which is {found.network.subnet}"
+    if foundation.network and outputs.network and outputs.network.subnet != foundation.network.subnet:
+        message = f"differs from {outputs.network.subnet}, the subnet of foundation.network.id"
         path = (OUTPUT, "network", "subnet")
-        raise TopologyError([Finding.at(path, foundation.network.subnet, message, "correct one of them")])
+        raise TopologyError([Finding.at(path, foundation.network.subnet, message, "fix one of them")])

@@ -1,4 +1,4 @@
-"""What must go together in a foundation."""
+"""Validation rules for a foundation."""
 
 from collections.abc import Iterator
 from ipaddress import IPv4Address
@@ -12,49 +12,49 @@ _GATEWAY = ("foundation", "gateway")
 _SUBNET = ("foundation", "network", "subnet")
 
 
-def parts_inside_have_a_network(foundation: Foundation) -> Iterator[Finding]:
-    """A gateway without a network leads nowhere, and a database without one would be public."""
+def check_network_present(foundation: Foundation) -> Iterator[Finding]:
+    """Require a network for the gateway, which would route nothing, and for the database, which would be public."""
     for name in ("gateway", "database"):
         if getattr(foundation, name) and not foundation.network:
-            message, cure = "is in a private network, and there is none", "give foundation.network"
+            message, cure = "requires a private network", "add foundation.network"
             yield Finding.at(("foundation", name), NOTHING, message, cure)
 
 
-def what_exists_is_not_made(foundation: Foundation) -> Iterator[Finding]:
-    """A part that is named by its id stays as it is, so nothing is said of how to make it."""
+def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
+    """Reject creation settings on a resource that has an ID, because an existing resource is not modified."""
     for path, part in _parts(foundation):
         for name in part.made_with if part.id else ():
             if name in part.model_fields_set:
                 key = str(type(part).model_fields[name].alias)
-                message = f"is for one that is made, and {written(path)}.id names one that exists"
-                yield Finding.at((*path, key), NOTHING, message, "leave one of them out")
+                message = f"applies only to a new resource, but {written(path)}.id names an existing one"
+                yield Finding.at((*path, key), NOTHING, message, "remove one of them")
 
 
-def a_gateway_that_is_made_has_its_addresses(foundation: Foundation) -> Iterator[Finding]:
-    """Both are known before: the one outside was reserved by hand, the one inside is reserved here."""
+def check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
+    """Require both addresses of a new gateway: the user reserves the public one, and the stack the private one."""
     gateway, network = foundation.gateway, foundation.network
     if not gateway or not network or gateway.id:
         return
     if not gateway.ip:
-        cure = "give the id of its public address (`scw vpc-gw ip list`), or foundation.gateway.id"
-        yield Finding.at((*_GATEWAY, "ip"), NOTHING, "is missing, and the gateway is made with it", cure)
+        cure = "set the ID of its public address (`scw vpc-gw ip list`), or set foundation.gateway.id"
+        yield Finding.at((*_GATEWAY, "ip"), NOTHING, "is required to create the gateway", cure)
     if not gateway.inside:
-        message, cure = "is missing, and the gateway enters the private network with it", "give one that is free"
-        yield Finding.at((*_GATEWAY, "inside"), NOTHING, message, f"{cure}, such as {network.subnet[2]}")
+        message = "is required to attach the gateway to the private network"
+        yield Finding.at((*_GATEWAY, "inside"), NOTHING, message, f"use a free address, such as {network.subnet[2]}")
 
 
-def addresses_are_in_the_network(foundation: Foundation) -> Iterator[Finding]:
-    """Those that are asked for can be had, each once."""
+def check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
+    """Require private addresses to be unique, inside the subnet and not reserved by Scaleway."""
     if not foundation.network:
         return
-    subnet, found = foundation.network.subnet, dict(_addresses(foundation))
-    for path, address in found.items():
+    subnet, addresses = foundation.network.subnet, dict(_addresses(foundation))
+    for path, address in addresses.items():
         if address in subnet:
             yield from kept(path, address, subnet)
         else:
-            yield Finding.at(path, address, f"is not in the private network, which is {subnet}", "write one that is")
-    if len(set(found.values())) < len(found):
-        yield Finding.at(path, address, "is the gateway's too", "write another one")
+            yield Finding.at(path, address, f"is outside the private network {subnet}", "use an address inside it")
+    if len(set(addresses.values())) < len(addresses):
+        yield Finding.at(path, address, "is also the gateway's address", "use another address")
 
 
 def _addresses(foundation: Foundation) -> Iterator[tuple[Path, IPv4Address]]:
@@ -65,7 +65,7 @@ def _addresses(foundation: Foundation) -> Iterator[tuple[Path, IPv4Address]]:
 
 
 def _parts(foundation: Foundation) -> Iterator[tuple[Path, Part]]:
-    """Yield every part that is made with settings, with its place."""
+    """Yield every resource that has creation settings, with its path."""
     for name in ("network", "gateway", "database"):
         if part := getattr(foundation, name):
             yield ("foundation", name), part
@@ -74,8 +74,8 @@ def _parts(foundation: Foundation) -> Iterator[tuple[Path, Part]]:
 
 
 RULES: tuple[Rule[Foundation], ...] = (
-    Rule(parts_inside_have_a_network, reads=(("foundation", "network"),)),
-    Rule(what_exists_is_not_made),
-    Rule(a_gateway_that_is_made_has_its_addresses, reads=((*_GATEWAY, "*"), _SUBNET)),
-    Rule(addresses_are_in_the_network, reads=(_SUBNET,)),
+    Rule(check_network_present, reads=(("foundation", "network"),)),
+    Rule(check_existing_resources),
+    Rule(check_new_gateway, reads=((*_GATEWAY, "*"), _SUBNET)),
+    Rule(check_private_addresses, reads=(_SUBNET,)),
 )

@@ -1,4 +1,4 @@
-"""What stands before a cluster, and what its programs use, on Scaleway. What is left out is not made."""
+"""The foundation: Scaleway resources that a cluster and its applications use. Omitted ones are not created."""
 
 from __future__ import annotations
 
@@ -14,154 +14,156 @@ from talos_stacks.topology.platforms.scaleway.settings import Zone, region_of
 from talos_stacks.topology.types import Address, Flag, Name, Network, Text, Whole, matching, typed
 
 SECRETS = PLATFORM.secrets
-"""The keys of the stack's encrypted configuration that a foundation needs."""
-_WORD = r"[a-z][a-z0-9_]{0,62}"
-_WORD_CURE = "use small letters, digits and underscores, with a letter first"
-_STEP = 5
-"""GB."""
+"""The stack secrets that a foundation needs."""
+_IDENTIFIER = r"[a-z][a-z0-9_]{0,62}"
+_IDENTIFIER_HINT = "use lowercase letters, digits and underscores, starting with a letter"
+_SIZE_STEP = 5
+"""The increment of database volume sizes, in GB."""
 
-Word = Annotated[str, *typed(matching(_WORD, "a name in PostgreSQL", _WORD_CURE), "app", _WORD)]
+Identifier = Annotated[
+    str, *typed(matching(_IDENTIFIER, "a PostgreSQL identifier", _IDENTIFIER_HINT), "app", _IDENTIFIER)
+]
 
 
-def _in_steps(size: int) -> int:
-    if size % _STEP:
-        refuse(f"is no multiple of {_STEP}", f"write {size + _STEP - size % _STEP}")
+def _validate_size_step(size: int) -> int:
+    if size % _SIZE_STEP:
+        refuse(f"is not a multiple of {_SIZE_STEP}", f"use {size + _SIZE_STEP - size % _SIZE_STEP}")
     return size
 
 
 class Part(Model):
-    """A part that is made, or that is there already."""
+    """A resource that is either created or already exists."""
 
     made_with: ClassVar[tuple[str, ...]] = ()
-    """The settings that matter only where it is made."""
+    """The fields that apply only when the resource is created."""
 
     id: Id | None = None
-    """The id of one that exists, which is used as it is. One is made when left out."""
+    """The ID of an existing resource to use unchanged. By default, a new one is created."""
 
 
 class PrivateNetwork(Part):
-    """The private network that machines and the database are in."""
+    """The private network for the nodes and the database."""
 
     made_with = ("vpc",)
 
     subnet: Network = Field(examples=["172.16.20.0/24"])
-    """Its addresses."""
+    """The private network's IPv4 range, in CIDR notation."""
     vpc: Id | None = None
-    """The VPC that it is made in. One is made too when left out."""
+    """The ID of the VPC to create the network in. By default, a new VPC is created."""
 
 
 class PublicGateway(Part):
-    """The public gateway: the only way out of the private network, and into it."""
+    """The public gateway, which is the only route into and out of the private network."""
 
     made_with = ("ip", "type")
 
     address: Address = Field(examples=["203.0.113.10"])
-    """Its public address. Machines have it in their certificates, so it is reserved before anything is made."""
+    """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
     ip: Id | None = None
-    """The id of its public address (`scw vpc-gw ip create`), with which it is made."""
+    """The ID of the public address, from `scw vpc-gw ip create`. Required to create the gateway."""
     inside: Address | None = Field(default=None, examples=["172.16.20.2"])
-    """Its address in the private network, which it gets there with the route that machines take. Left out where one
-    that exists is in the network already."""
+    """The gateway's address in the private network, which becomes the nodes' default route. Omit it if an existing
+    gateway is already attached to the network."""
     type: Text = "VPC-GW-S"
-    """Its type."""
+    """The Scaleway gateway type to create."""
 
 
 class DatabaseVolume(Model):
-    """Block storage of a database. It can grow."""
+    """Block storage for the database."""
 
-    size: Annotated[Whole, Field(ge=_STEP), AfterValidator(_in_steps)] = Field(examples=[20])
-    """Its size in GB, a multiple of 5."""
+    size: Annotated[Whole, Field(ge=_SIZE_STEP), AfterValidator(_validate_size_step)] = Field(examples=[20])
+    """The volume size in GB, a multiple of 5. It can be increased later."""
     iops: Literal[5000, 15000] = 5000
-    """How many operations a second it takes."""
+    """The volume's I/O operations per second."""
 
 
 class DatabaseBackups(Model):
-    """When Scaleway keeps a copy of the database."""
+    """The schedule of Scaleway's automatic database backups."""
 
     every: Annotated[Whole, Field(ge=1)] = 24
-    """Hours from one to the next."""
+    """The interval between backups, in hours."""
     keep: Annotated[Whole, Field(ge=1)] = 7
-    """Days for which each is kept."""
+    """How long each backup is kept, in days."""
 
 
 class DatabasePassword(Model):
-    """The password of the database's user. It is made here, and kept in a secret."""
+    """The database user's password, which is generated and stored in Scaleway Secret Manager."""
 
     version: Annotated[Whole, Field(ge=1)] = 1
-    """Another number is another password: the user gets it first, and then the secret has it."""
+    """Change this number to rotate the password. The database user is updated first, and then the secret."""
     secret: Id | None = None
-    """The id of a secret that exists and gets it. One is made when left out."""
+    """The ID of an existing secret to store the password in. By default, a new one is created."""
 
 
 class Database(Part):
-    """PostgreSQL that is reached from the private network alone."""
+    """A managed PostgreSQL database that is reachable only from the private network."""
 
     made_with = ("address", "type", "postgresql", "high_availability", "volume", "backups")
 
     address: Address | None = None
-    """Its address in the private network; a free one when left out."""
+    """The database's address in the private network. By default, a free one is assigned."""
     type: Text = "DB-DEV-S"
-    """The type of its nodes."""
+    """The Scaleway node type of the database."""
     postgresql: Annotated[Whole, Field(ge=13)] = 16
-    """The major version."""
+    """The PostgreSQL major version."""
     high_availability: Flag = False
-    """Whether a second node stands by."""
+    """Add a standby node."""
     volume: DatabaseVolume | None = None
-    """Where the data is; on the disks of its nodes when left out."""
+    """Store the data on block storage. By default, it is on the database nodes' local disks."""
     backups: DatabaseBackups = DatabaseBackups()
-    """When copies are made, and how long they are kept."""
-    name: Word = "app"
-    """The database that programs use."""
-    user: Word = "app"
-    """Who they are there."""
+    """How often backups are taken, and how long they are kept."""
+    name: Identifier = "app"
+    """The name of the database for applications."""
+    user: Identifier = "app"
+    """The name of the database user for applications."""
     password: DatabasePassword = DatabasePassword()
-    """How they show it."""
+    """Where the user's generated password is stored, and when it is rotated."""
 
 
 class Bucket(Part):
-    """A bucket of object storage."""
+    """An Object Storage bucket."""
 
     made_with = ("versioning",)
 
     id: BucketName | None = None
-    """The name of one that exists. One is made when left out: <foundation>-<key>-<beginning of the project>, as names
-    are shared with all of Scaleway."""
+    """The name of an existing bucket. By default, one named <foundation>-<key>-<start of the project ID> is created,
+    because bucket names are global."""
     versioning: Flag = False
-    """Whether what is overwritten or deleted is kept."""
+    """Keep overwritten and deleted objects as versions."""
 
 
 class Registry(Part):
-    """A private namespace of the container registry, <foundation>-<beginning of the project>."""
+    """A private Container Registry namespace, named <foundation>-<start of the project ID>."""
 
 
 class SecretContainer(Part):
-    """A secret without a value, which people put in."""
+    """An empty Secret Manager secret, whose value you add yourself."""
 
 
 class Foundation(Model):
-    """A project's network, database, buckets, registry and secrets. Who asks is scalewayAccessKey with
-    scalewaySecretKey in the stack's encrypted configuration."""
+    """A Scaleway project's network, database, buckets, registry and secrets. The API credentials are the stack secrets
+    `scalewayAccessKey` and `scalewaySecretKey`."""
 
     name: Name = Field(examples=["staging"])
-    """What its parts are called at Scaleway."""
+    """The foundation's name, which is used in the names of its Scaleway resources."""
     project: Id = Field(examples=["2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"])
-    """The id of the project that everything is in."""
+    """The ID of the Scaleway project for all resources."""
     zone: Zone = Field(examples=["fr-par-1"])
-    """The zone of the gateway, with the region of all else."""
+    """The gateway's zone. All other resources are in that zone's region."""
     network: PrivateNetwork | None = None
-    """The private network."""
+    """The private network for the nodes and the database. If omitted, none is created."""
     gateway: PublicGateway | None = None
-    """The public gateway."""
+    """The public gateway of the private network. A cluster that uses this foundation needs one."""
     database: Database | None = None
-    """The database. It is protected, with its password and its network."""
+    """A managed PostgreSQL database. It is protected from deletion, along with its password and network."""
     buckets: dict[Name, Bucket] = Field(default_factory=dict)
-    """Buckets by what they are for. They are protected."""
+    """Object Storage buckets, keyed by purpose. They are protected from deletion."""
     registry: Registry | None = None
-    """A namespace for images."""
+    """A private Container Registry namespace. Use `{}` to create one."""
     secrets: dict[Name, SecretContainer] = Field(default_factory=dict)
-    """Secrets by name."""
+    """Empty Secret Manager secrets by name, whose values you add yourself."""
 
     @property
     def region(self) -> str:
-        """The region of the zone."""
+        """The region that the zone is in."""
         return region_of(self.zone)

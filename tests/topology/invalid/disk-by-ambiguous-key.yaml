@@ -1,0 +1,10 @@
+# nodes[0].installDisk.size: unknown key; remove it, because many disks can share it: select a disk by busPath, serial or wwid
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    secrets: {generate: true}
+    network: {nodes: 192.168.1.0/24, gateway: 192.168.1.1, vip: 192.168.1.120, interface: eth0}
+    platform: {kind: bare-metal}
+    nodes:
+    - {name: cp-01, role: controlplane, address: 192.168.1.121, installDisk: {size: ">= 400GB", type: ssd}}

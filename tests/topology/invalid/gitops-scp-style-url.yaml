@@ -1,0 +1,13 @@
+# manifests.gitops.repository: is not a Git repository URL; use ssh://git@host/path or https://host/path
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    network: {nodes: 10.1.0.0/24}
+    endpoint: https://k8s.example.net:6443
+    platform: {kind: bare-metal}
+    manifests:
+      folders: [flux]
+      gitops: {tool: flux, repository: "git@git.example.net:clusters", path: demo, revision: main}
+    nodes:
+    - {name: cp-01, role: controlplane, address: 10.1.0.11, installDisk: /dev/disk/by-id/cp-01}

@@ -1,0 +1,17 @@
+# roles.gpu.labels: has node-role.kubernetes.io/gpu, which Kubernetes does not allow a worker to set on itself; use your own prefix
+# roles.system: system is a built-in role; use another name
+# roles.gpu.nodes.memory: little is a string, not an integer; use digits only, without quotes
+# roles.gpu.nodes.core: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, retire, replaces, diskEncryption, data, cores, memory, diskSize, vmId, host, bios, cpu, pci, volumes, mac, networkDevices, adopt, tpm
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    network: {nodes: 192.168.1.0/24, gateway: 192.168.1.1, vip: 192.168.1.120}
+    images: {default: {extensions: [siderolabs/qemu-guest-agent]}}
+    platform: {kind: proxmox, endpoint: "https://pve.example.internal:8006", host: pve, datastore: local-lvm}
+    roles:
+      gpu: {labels: {node-role.kubernetes.io/gpu: ""}, nodes: {core: 4, memory: little}}
+      system: {machineType: controlplane}
+    nodes:
+    - {name: cp-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192}
+    - {name: gpu, role: gpu, count: 2, address: 192.168.1.131, cores: 4}

@@ -1,0 +1,17 @@
+# platform.network: is required because master-1 (10.20.0.51) is in an existing network; set the IDs of that network and its subnet
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    secrets: {importFrom: pki}
+    endpoint: https://k8s.example.net:6443
+    network: {nodes: 10.20.0.0/24, gateway: 10.20.0.1}
+    platform: {kind: openstack, authUrl: 'https://cloud.example.net:5000/v3', region: RegionOne, applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41,
+      externalNetwork: 5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a90}
+    kubeadm:
+      nodes:
+      - {name: master-1, role: controlplane, address: 10.20.0.51, server: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11}
+      - {name: old-1, role: worker, address: 10.20.0.61, server: 6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c12}
+    nodes:
+    - {name: cp-01, role: controlplane, address: 10.20.0.11, flavor: m1.large, replaces: master-1}
+    - {name: worker-01, role: worker, address: 10.20.0.21, flavor: m1.large, replaces: old-1}

@@ -1,0 +1,18 @@
+# nodes[1].address: 172.18.0.21 has no gateway port, because only the first 10000 addresses of the network get one; use a lower address, or remove platform.talosApi
+# apiServer.loadBalancers[0]: 172.18.0.5 has no gateway port, because only the first 10000 addresses of the network get one; use a lower address, or remove platform.talosApi
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    network: {nodes: 172.16.0.0/12, gateway: 172.16.20.2}
+    endpoint: https://172.18.0.5:6443
+    apiServer: {loadBalancers: [172.18.0.5]}
+    platform:
+      kind: scaleway
+      project: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40
+      zone: fr-par-1
+      gateway: {address: 203.0.113.10, ip: 9d3e5a72-1c48-4b6f-b0d9-e27a6c8f4513}
+      talosApi: {open: during-up}
+    nodes:
+    - {name: cp-01, role: controlplane, address: 172.16.20.11, type: PRO2-XXS}
+    - {name: worker-01, role: worker, address: 172.18.0.21, type: PRO2-XS}

@@ -1,0 +1,24 @@
+# network.interface: eth3 is not an interface of cp-01, which has eth0; remove it, or add networkDevices to the VM
+# nodes[1].interface: eth2 is not an interface of worker-01, which has eth0, eth1; remove it, or add networkDevices to the VM
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    secrets: {generate: true}
+    network:
+      nodes: 192.168.1.0/24
+      gateway: 192.168.1.1
+      vip: 192.168.1.120
+      interface: eth3
+    images:
+      default:
+        extensions: [siderolabs/qemu-guest-agent]
+    platform:
+      kind: proxmox
+      endpoint: https://pve.example.internal:8006
+      host: pve
+      datastore: local-lvm
+      pciMappings: [gpu0]
+    nodes:
+    - {name: cp-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192}
+    - {name: worker-01, role: worker, address: 192.168.1.131, cores: 4, memory: 8192, interface: eth2, networkDevices: [{}]}
