@@ -1,4 +1,4 @@
-"""Asking the services of an OpenStack cloud."""
+"""A minimal OpenStack client: Keystone authentication and requests to the services in its catalog."""
 
 import json
 import ssl
@@ -9,19 +9,22 @@ from typing import Any
 
 import httpx
 
-_TIMEOUT = 20.0  # seconds, of each call
+_TIMEOUT = 20.0  # seconds, for each request
 
 
 class CloudError(Exception):
-    """The cloud did not answer, or with something else; the text says what, without any secret."""
+    """A failed OpenStack request. The message contains no secrets."""
 
 
 @dataclass(frozen=True)
 class Cloud:
-    """One region, and who asks: ``auth`` as the identity service takes it, with its secret.
+    """An OpenStack region, the credentials for it, and the IDs of the cluster's resources there.
 
-    ``subnet`` is the one of the machines, ``ports`` are those that nodes take over with their address, by that;
-    ``pool`` is the load balancer's, whose members are the control planes. All are ids, and empty where there is none.
+    Attributes:
+        auth: The Keystone ``auth`` object, including its secret.
+        subnet: The ID of the nodes' subnet, or empty.
+        ports: The IDs of the Neutron ports that nodes take over, by address.
+        pool: The ID of the load balancer pool that has the control planes as members, or empty.
     """
 
     auth_url: str
@@ -34,51 +37,50 @@ class Cloud:
 
     @classmethod
     def of(cls, text: str) -> "Cloud":
-        """Read it from the provider's configuration, JSON with these names."""
+        """Parse the JSON from the provider's configuration. Its keys are the field names."""
         return cls(**json.loads(text))
 
 
 class Session:
-    """Owns the token of one who asks."""
+    """Holds a Keystone token and the service catalog."""
 
     def __init__(self, cloud: Cloud) -> None:
-        """Ask nobody yet."""
         self.cloud = cloud
         self._services: dict[str, str] = {}
         self._token = ""
 
     async def call(self, service: str, method: str, path: str, body: Mapping[str, Any] | None = None) -> httpx.Response:
-        """Return the answer of a service, whatever it is; a token that has ended is asked for anew, once.
+        """Return a service's response, whatever its status. An expired token is renewed once. Raises CloudError.
 
-        The path is behind the URL in the catalog, which has no version but for ``compute``. Raises CloudError.
+        ``path`` is appended to the catalog URL, which includes an API version only for ``compute``.
         """
         for _ in range(2):
             if not self._token:
                 await self._log_in()
             if service not in self._services:
                 raise CloudError(f"OpenStack has no {service} service in the region {self.cloud.region}")
-            answer = await self._ask(method, self._services[service] + path, body, {"X-Auth-Token": self._token})
-            if answer.status_code != HTTPStatus.UNAUTHORIZED:
+            response = await self._request(method, self._services[service] + path, body, {"X-Auth-Token": self._token})
+            if response.status_code != HTTPStatus.UNAUTHORIZED:
                 break
             self._token = ""
-        return answer
+        return response
 
     async def _log_in(self) -> None:
         url = self.cloud.auth_url.rstrip("/").removesuffix("/v3")
-        answer = expect(await self._ask("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {}), "log in")
-        here = ("public", self.cloud.region)
+        response = expect(await self._request("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {}), "log in")
+        public_in_region = ("public", self.cloud.region)
         self._services = {
-            each["type"]: end["url"].rstrip("/").removesuffix("/v2.0")
-            for each in answer.json()["token"].get("catalog") or ()
-            for end in each["endpoints"]
-            if (end["interface"], end["region_id"]) == here
+            service["type"]: endpoint["url"].rstrip("/").removesuffix("/v2.0")
+            for service in response.json()["token"].get("catalog") or ()
+            for endpoint in service["endpoints"]
+            if (endpoint["interface"], endpoint["region_id"]) == public_in_region
         }
-        self._token = answer.headers["X-Subject-Token"]
+        self._token = response.headers["X-Subject-Token"]
 
-    async def _ask(
+    async def _request(
         self, method: str, url: str, body: Mapping[str, Any] | None, headers: Mapping[str, str]
     ) -> httpx.Response:
-        # The CAs of this system, as for the plugin: httpx has a list of its own, without those of a private cloud.
+        # Use the system's CAs, like the OpenStack provider. The bundle of httpx lacks the CA of a private cloud.
         verify = False if self.cloud.insecure else ssl.create_default_context()
         async with httpx.AsyncClient(verify=verify, timeout=_TIMEOUT) as client:
             try:
@@ -88,13 +90,13 @@ class Session:
                 raise CloudError(f"OpenStack at {host}: {str(error) or type(error).__name__}") from None
 
 
-def expect(answer: httpx.Response, what: str) -> httpx.Response:
-    """Return an answer that is no refusal; raises CloudError with the cloud's own words for one that is."""
-    if answer.is_success:
-        return answer
+def expect(response: httpx.Response, what: str) -> httpx.Response:
+    """Return a successful response, or raise CloudError with OpenStack's message. ``what`` is the attempted action."""
+    if response.is_success:
+        return response
     try:
-        found = answer.json()
-        said = found.get("faultstring") or next(iter(found.values()))["message"]
+        body = response.json()
+        message = body.get("faultstring") or next(iter(body.values()))["message"]
     except (ValueError, LookupError, TypeError, AttributeError, StopIteration):
-        said = f"status {answer.status_code}"
-    raise CloudError(f"OpenStack does not {what}: {' '.join(str(said).split())[:200]}")
+        message = f"status {response.status_code}"
+    raise CloudError(f"OpenStack failed to {what}: {' '.join(str(message).split())[:200]}")

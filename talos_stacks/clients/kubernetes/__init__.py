@@ -1,4 +1,4 @@
-"""What is asked of the Kubernetes API of a cluster: Nodes, and moving pods away from one."""
+"""A small Kubernetes API client: Nodes, cordon and drain, server-side apply, and Talos's manifest inventory."""
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.kubernetes.drain import DrainError, drain

@@ -1,4 +1,4 @@
-"""What is deleted along with a Namespace or a CustomResourceDefinition: everything in it."""
+"""Find objects that deleting a Namespace or a CustomResourceDefinition would delete too."""
 
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
@@ -6,49 +6,49 @@ from typing import Any
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.objects import Object
 
-_MADE_BY_KUBERNETES = frozenset((("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")))
-_PASSING = frozenset(("Endpoints", "Event", "Lease", "PodMetrics"))
-"""What follows from other objects, or is written all the time."""
+_CREATED_BY_KUBERNETES = frozenset((("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")))
+_TRANSIENT_KINDS = frozenset(("Endpoints", "Event", "Lease", "PodMetrics"))
+"""Kinds that are derived from other objects, or rewritten constantly."""
 
 
-async def held(client: Client, found: Object) -> str:
-    """Name something that an object holds and that would be lost with it; empty where there is nothing.
+async def held(client: Client, parent: Object) -> str:
+    """Name one object that would be deleted together with ``parent``, or return an empty string.
 
-    What belongs to another object, or is going already, does not count.
+    Objects that have an owner, or that are already being deleted, are ignored.
     """
-    match found["kind"]:
+    match parent["kind"]:
         case "Namespace":
-            paths = _within(client, found["metadata"]["name"])
+            paths = _namespaced_lists(client, parent["metadata"]["name"])
         case "CustomResourceDefinition":
-            paths = _instances(found)
+            paths = _custom_resource_lists(parent)
         case _:
             return ""
     try:
         async for kind, path in paths:
             for item in (await client.get(path)).get("items", ()):
-                if _counts(kind, item["metadata"]):
+                if _is_user_object(kind, item["metadata"]):
                     return f"{kind} {item['metadata']['name']}"
     except KubernetesError as error:
         if error.status is None:
             raise
-        return f"what {error.reason or error.status} keeps from being seen"
+        return f"objects that cannot be listed ({error.reason or error.status})"
     return ""
 
 
-async def _within(client: Client, namespace: str) -> AsyncIterator[tuple[str, str]]:
+async def _namespaced_lists(client: Client, namespace: str) -> AsyncIterator[tuple[str, str]]:
     groups = (await client.get("/apis"))["groups"]
-    for root in ("/api/v1", *(f"/apis/{each['preferredVersion']['groupVersion']}" for each in groups)):
-        for each in (await client.get(root))["resources"]:
-            if each["namespaced"] and "list" in each["verbs"] and each["kind"] not in _PASSING:
-                yield each["kind"], f"{root}/namespaces/{namespace}/{each['name']}"
+    for root in ("/api/v1", *(f"/apis/{group['preferredVersion']['groupVersion']}" for group in groups)):
+        for resource in (await client.get(root))["resources"]:
+            if resource["namespaced"] and "list" in resource["verbs"] and resource["kind"] not in _TRANSIENT_KINDS:
+                yield resource["kind"], f"{root}/namespaces/{namespace}/{resource['name']}"
 
 
-async def _instances(definition: Object) -> AsyncIterator[tuple[str, str]]:
+async def _custom_resource_lists(definition: Object) -> AsyncIterator[tuple[str, str]]:
     spec = definition["spec"]
-    for version in [each["name"] for each in spec["versions"] if each["served"]][:1]:
+    for version in [entry["name"] for entry in spec["versions"] if entry["served"]][:1]:
         yield spec["names"]["kind"], f"/apis/{spec['group']}/{version}/{spec['names']['plural']}"
 
 
-def _counts(kind: str, metadata: Mapping[str, Any]) -> bool:
-    own = (kind, metadata["name"]) in _MADE_BY_KUBERNETES
-    return not (own or metadata.get("ownerReferences") or metadata.get("deletionTimestamp"))
+def _is_user_object(kind: str, metadata: Mapping[str, Any]) -> bool:
+    is_builtin = (kind, metadata["name"]) in _CREATED_BY_KUBERNETES
+    return not (is_builtin or metadata.get("ownerReferences") or metadata.get("deletionTimestamp"))

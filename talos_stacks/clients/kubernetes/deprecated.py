@@ -1,4 +1,4 @@
-"""APIs that will be gone in a version of Kubernetes, and that are still in use."""
+"""Find uses of APIs that a Kubernetes release removes."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -10,22 +10,22 @@ _LABEL = re.compile(r'(\w+)="([^"]*)"')
 
 
 async def still_asked_for(client: Client, release: str) -> list[str]:
-    """Return what this server was asked for since it started and ``release``, such as 1.35, has no more."""
-    return sorted(set(_removed(await client.text("/metrics"), release)))
+    """Return the APIs that ``release`` (such as 1.35) removes and that clients requested since the server started."""
+    return sorted(set(_removed_apis(await client.text("/metrics"), release)))
 
 
 async def still_stored(client: Client, resources: Iterable[str]) -> list[str]:
-    """Return those of the resources, written as GROUP/VERSION/PLURAL, of which there is an object."""
-    found = []
+    """Return the resources, given as GROUP/VERSION/PLURAL, that still have objects."""
+    in_use = []
     for resource in resources:
         with unless_not_found():
             if (await client.get(f"/apis/{resource}", limit="1"))["items"]:
                 group, _, plural = resource.rpartition("/")
-                found.append(f"{plural} of {group}")
-    return found
+                in_use.append(f"{plural} of {group}")
+    return in_use
 
 
-def _removed(metrics: str, release: str) -> Iterator[str]:
+def _removed_apis(metrics: str, release: str) -> Iterator[str]:
     for metric in _METRIC.finditer(metrics):
         labels = dict(_LABEL.findall(metric["labels"]))
         if labels.get("removed_release") == release and float(metric["value"]):

@@ -1,4 +1,4 @@
-"""Moving the pods of a Node away by evictions, which respect disruption budgets."""
+"""Drain a Node with the Eviction API, which respects PodDisruptionBudgets."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
@@ -7,35 +7,35 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
+from talos_stacks.findings import join_names, plural
 
 _MIRROR = "kubernetes.io/config.mirror"
 _CORDON_TAINT = "node.kubernetes.io/unschedulable"
-_OVER = frozenset({"Succeeded", "Failed"})
-_PAUSE = 1.0  # seconds between two looks
+_FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
+_POLL_INTERVAL = 1.0  # seconds
 
 
 @dataclass(frozen=True)
 class Pod:
-    """A pod that has to go. Another pod of the same name is told from it by its ``uid``."""
+    """A pod to evict. ``uid`` distinguishes it from a replacement with the same name."""
 
     namespace: str
     name: str
     uid: str
 
     def __str__(self) -> str:
-        """namespace/name."""
         return f"{self.namespace}/{self.name}"
 
 
 class DrainError(Exception):
-    """Pods that did not go in time: by name, each with what holds it."""
+    """A drain that timed out. ``held`` maps each remaining pod to the reason why it is still there."""
 
     def __init__(self, node: str, waited: float, held: Mapping[str, str]) -> None:
-        """Keep what is told: ``waited`` is in seconds, ``held`` the reasons by pod."""
+        """``waited`` is in seconds."""
         self.held = held
-        pods = "; ".join(f"{pod}: {why}" for pod, why in sorted(held.items()))
-        cure = "make room for them elsewhere, or loosen their budget (`kubectl get pdb -A`)"
-        super().__init__(f"{node}: pods are still on it after {waited:.0f} s: {pods}; {cure}")
+        pods = "; ".join(f"{pod}: {reason}" for pod, reason in sorted(held.items()))
+        cure = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kubectl get pdb -A`)"
+        super().__init__(f"{node}: drain timed out after {waited:.0f} s: {pods}; {cure}")
 
 
 class _Targets:
@@ -66,42 +66,47 @@ class _Targets:
 
 
 async def drain(
-    client: Client, node: str, *, timeout: float, report: Callable[[str], None] = lambda _: None, pause: float = _PAUSE
+    client: Client,
+    node: str,
+    *,
+    timeout: float,
+    report: Callable[[str], None] = lambda _: None,
+    pause: float = _POLL_INTERVAL,
 ) -> None:
-    """Evict every pod of a cordoned Node and wait until all are gone; times are in seconds.
+    """Evict the pods of a cordoned Node and wait until they are gone. Times are in seconds. Raises DrainError.
 
-    Pods of DaemonSets and static pods stay, and those that have ended. So do pods that arrive in spite of the cordon.
-    Whatever is refused now, by a budget, a webhook or a busy API server, is asked again until the time is up.
-    Raises DrainError.
+    DaemonSet pods, static pods and finished pods stay, as do pods that are scheduled in spite of the cordon.
+    An eviction that a budget, a webhook or a busy API server rejects is retried until the timeout.
     """
     clock = asyncio.get_running_loop().time
-    start, told, targets = clock(), "", _Targets()
+    start, last_line, targets = clock(), "", _Targets()
     while True:
-        held = await _round(client, node, targets)
-        if not held:
+        remaining = await _evict_all(client, node, targets)
+        if not remaining:
             return
-        words = f"{node}: waiting for {len(held)} pod{'' if len(held) == 1 else 's'} to go: {_few(held)}"
-        if words != told:
-            report(words)
-            told = words
+        names = join_names(sorted(remaining), limit=3)
+        line = f"{node}: waiting for {plural(len(remaining), 'pod')} to be evicted: {names}"
+        if line != last_line:
+            report(line)
+            last_line = line
         if clock() - start + pause > timeout:
-            raise DrainError(node, clock() - start, held)
+            raise DrainError(node, clock() - start, remaining)
         await asyncio.sleep(pause)
 
 
-async def _round(client: Client, node: str, targets: _Targets) -> dict[str, str]:
-    """Evict what is there; return what is left by pod, each with what holds it."""
+async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, str]:
+    """Request all evictions once. Return the remaining pods, each with the reason why it is still there."""
     try:
-        pods = targets.select(await _pods(client, node))
+        pods = targets.select(await _list_pods(client, node))
     except KubernetesError as error:
-        return {"its pods": error.said}
+        return {"cannot list pods": error.said}
     results = await asyncio.gather(*(_evict(client, pod) for pod in pods))
-    return {str(pod): held for pod, held in zip(pods, results, strict=True) if held}
+    return {str(pod): reason for pod, reason in zip(pods, results, strict=True) if reason}
 
 
-async def _pods(client: Client, node: str) -> list[Mapping[str, Any]]:
-    found = await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}")
-    return [pod for pod in found["items"] if _has_to_go(pod) and pod["spec"].get("nodeName") == node]
+async def _list_pods(client: Client, node: str) -> list[Mapping[str, Any]]:
+    pod_list = await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}")
+    return [pod for pod in pod_list["items"] if _is_evictable(pod) and pod["spec"].get("nodeName") == node]
 
 
 def _tolerates_cordon(pod: Mapping[str, Any]) -> bool:
@@ -120,18 +125,18 @@ def _workload(metadata: Mapping[str, Any]) -> tuple[str, str, str]:
     return metadata["namespace"], controller["kind"], controller["name"]
 
 
-def _has_to_go(pod: Mapping[str, Any]) -> bool:
+def _is_evictable(pod: Mapping[str, Any]) -> bool:
     metadata = pod["metadata"]
     owners = metadata.get("ownerReferences") or ()
     return not (
         _MIRROR in (metadata.get("annotations") or {})
         or any(owner.get("controller") and owner["kind"] in {"DaemonSet", "Node"} for owner in owners)
-        or (pod.get("status") or {}).get("phase") in _OVER
+        or (pod.get("status") or {}).get("phase") in _FINISHED_PHASES
     )
 
 
 async def _evict(client: Client, pod: Pod) -> str:
-    """Ask for an eviction; return what holds the pod, empty where it is gone."""
+    """Request an eviction. Return why the pod is still there, or an empty string if it is gone."""
     eviction = {
         "apiVersion": "policy/v1",
         "kind": "Eviction",
@@ -142,9 +147,4 @@ async def _evict(client: Client, pod: Pod) -> str:
         await client.post(f"/api/v1/namespaces/{pod.namespace}/pods/{pod.name}/eviction", eviction)
     except KubernetesError as error:
         return "" if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT} else error.said
-    return "is ending"
-
-
-def _few(held: Mapping[str, str]) -> str:
-    names = sorted(held)
-    return ", ".join(names if len(names) <= 3 else [*names[:2], f"{len(names) - 2} more"])
+    return "terminating"

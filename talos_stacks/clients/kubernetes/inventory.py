@@ -1,4 +1,4 @@
-"""The objects that Talos has made in a cluster, from 1.13 on: the keys of a ConfigMap, as its own tools write them."""
+"""The inventory of objects that Talos 1.13 and later has applied: the keys of a ConfigMap, in talosctl's format."""
 
 from collections.abc import Iterable
 from http import HTTPStatus
@@ -8,40 +8,40 @@ from talos_stacks.clients.kubernetes.objects import Object, Reference
 
 NAME = "talos-bootstrap-manifests-inventory"
 ANNOTATION = "config.k8s.io/owning-inventory"
-"""Names the inventory that an object is in."""
-_ALL = "/api/v1/namespaces/kube-system/configmaps"
+"""The annotation that names an object's inventory."""
+_CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 _RBAC = "rbac.authorization.k8s.io"
 
 
-def owner(found: Object) -> str:
-    """Return the name of the inventory that an object says it is in, empty where it says none."""
-    return str((found["metadata"].get("annotations") or {}).get(ANNOTATION, ""))
+def owner(live: Object) -> str:
+    """Return the inventory that an object is annotated with, or an empty string."""
+    return str((live["metadata"].get("annotations") or {}).get(ANNOTATION, ""))
 
 
 async def read(client: Client) -> set[Reference]:
-    """Return what is in the inventory; nothing where there is none yet."""
+    """Return the inventory's entries; an empty set if it does not exist yet."""
     with unless_not_found():
-        found = await client.get(f"{_ALL}/{NAME}")
-        return set(map(_reference, found.get("data") or ()))
+        config_map = await client.get(f"{_CONFIG_MAPS}/{NAME}")
+        return set(map(_reference, config_map.get("data") or ()))
     return set()
 
 
 async def write(client: Client, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()) -> None:
-    """Add and remove some, and leave all others as they are: machines write to it as well."""
-    data = {_key(each): "" for each in add} | dict.fromkeys(map(_key, remove))
+    """Add and remove entries without touching the others, because the control planes also write to the inventory."""
+    data = {_key(reference): "" for reference in add} | dict.fromkeys(map(_key, remove))
     if not data:
         return
     try:
-        await client.merge(f"{_ALL}/{NAME}", {"data": data})
+        await client.merge(f"{_CONFIG_MAPS}/{NAME}", {"data": data})
     except KubernetesError as error:
         if error.status != HTTPStatus.NOT_FOUND:
             raise
         added = {key: value for key, value in data.items() if value is not None}
-        await client.post(_ALL, {"metadata": {"name": NAME}, "data": added})
+        await client.post(_CONFIG_MAPS, {"metadata": {"name": NAME}, "data": added})
 
 
 def _key(reference: Reference) -> str:
-    # A key of a ConfigMap has no colon, and only names of RBAC do.
+    # ConfigMap keys cannot contain a colon, and only RBAC names can.
     name = reference.name.replace(":", "__") if reference.group == _RBAC else reference.name
     return "_".join((reference.namespace, name, reference.group, reference.kind))
 

@@ -1,4 +1,4 @@
-"""What the API of a kubeadm cluster says of how it is set up. Nothing is changed."""
+"""Read the configuration of a kubeadm cluster from its API, without changing anything."""
 
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
@@ -13,15 +13,16 @@ _CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")
 async def read(
     client: Client, lists: Mapping[str, Mapping[str, str]], report: Callable[[str], None]
 ) -> list[dict[str, Any]]:
-    """Return kubeadm's ConfigMaps, the Nodes, the pods of kube-system, and more: ``lists`` has queries by path.
+    """Return kubeadm's ConfigMaps, the Nodes, the kube-system pods, and the extra ``lists`` (queries by path).
 
-    What is not there, or what this user may not see, is left out; the latter is reported. Raises KubernetesError.
+    Missing objects are skipped. Extra lists that the user may not read are reported and skipped.
+    Raises KubernetesError.
     """
-    found = [await _config_map(client, name) for name in _CONFIG_MAPS]
-    found.append({**await client.get("/api/v1/nodes"), "kind": "NodeList"})
-    found.append({**await client.get(f"{_SYSTEM}/pods"), "kind": "PodList"})
-    found += [await _list(client, path, query, report) for path, query in lists.items()]
-    return [each for each in found if each]
+    objects = [await _config_map(client, name) for name in _CONFIG_MAPS]
+    objects.append({**await client.get("/api/v1/nodes"), "kind": "NodeList"})
+    objects.append({**await client.get(f"{_SYSTEM}/pods"), "kind": "PodList"})
+    objects += [await _list(client, path, query, report) for path, query in lists.items()]
+    return [item for item in objects if item]
 
 
 async def _list(client: Client, path: str, query: Mapping[str, str], report: Callable[[str], None]) -> dict[str, Any]:
@@ -29,7 +30,7 @@ async def _list(client: Client, path: str, query: Mapping[str, str], report: Cal
         return await client.get(path, **query)
     except KubernetesError as error:
         if error.status == HTTPStatus.FORBIDDEN:
-            report(f"{path} was not read: {error.said}")
+            report(f"cannot read {path}: {error.said}")
         elif error.status != HTTPStatus.NOT_FOUND:
             raise
         return {}

@@ -1,6 +1,6 @@
-"""Who manages the fields of an object: Talos, with the tools that act for it, or somebody else.
+"""Field managers: distinguish Talos and the tools that act for it from everyone else.
 
-Talos before 1.13 wrote its objects by updates, and newer ones apply them. For Kubernetes these are two managers.
+Talos wrote its objects with Update before 1.13 and uses Apply since. Kubernetes treats these as two managers.
 """
 
 from collections.abc import Iterator, Mapping
@@ -10,62 +10,62 @@ from talos_stacks.clients.kubernetes.client import KubernetesError
 from talos_stacks.clients.kubernetes.objects import Object
 
 TALOS = "talos"
-_FOR_TALOS = ("talosctl", "terraform-provider-talos")
-_NOBODY = "before-first-apply"
-"""Kubernetes's name for whoever wrote an object that says no managers."""
-_PASSING = frozenset(
+_TALOS_TOOLS = ("talosctl", "terraform-provider-talos")
+_BEFORE_FIRST_APPLY = "before-first-apply"
+"""The manager that Kubernetes assigns to the fields of an object that had no managedFields."""
+_NON_OWNERS = frozenset(
     ("clusterrole-aggregation-controller", "kubectl-rollout", "kube-apiserver", "kube-controller-manager")
 )
-"""Those that write into objects of others and keep none."""
+"""Managers that write to objects without taking them over."""
 _CONFLICT = "FieldManagerConflict"
 
 
 def is_talos(manager: str) -> bool:
-    """Whether what a manager wrote is Talos's to change."""
-    return manager in (TALOS, _NOBODY) or manager.startswith(_FOR_TALOS)
+    """Return whether Talos may overwrite this manager's fields."""
+    return manager in (TALOS, _BEFORE_FIRST_APPLY) or manager.startswith(_TALOS_TOOLS)
 
 
-def others(found: Object) -> list[str]:
-    """Return who else keeps an object, in part or as a whole."""
-    names = dict.fromkeys(str(each.get("manager", "")) for each in _entries(found) if not each.get("subresource"))
-    return [name for name in names if not is_talos(name) and name not in _PASSING]
+def others(live: Object) -> list[str]:
+    """Return the managers other than Talos that own fields of an object."""
+    names = dict.fromkeys(str(entry.get("manager", "")) for entry in _entries(live) if not entry.get("subresource"))
+    return [name for name in names if not is_talos(name) and name not in _NON_OWNERS]
 
 
 def conflicts(error: KubernetesError) -> dict[str, list[str]]:
-    """Return the fields that an apply may not change, by the manager that has each."""
-    found: dict[str, list[str]] = {}
+    """Return the conflicting fields of a failed apply, by manager."""
+    by_manager: dict[str, list[str]] = {}
     for cause in error.causes:
         if cause.reason == _CONFLICT:
             manager = cause.said.partition('"')[2].partition('"')[0]
-            found.setdefault(manager, []).append(cause.field)
-    return found
+            by_manager.setdefault(manager, []).append(cause.field)
+    return by_manager
 
 
-def united(found: Object) -> list[Mapping[str, Any]] | None:
-    """Return the managers of an object with all that Talos wrote as applied by it; None where it is so already.
+def united(live: Object) -> list[Mapping[str, Any]] | None:
+    """Return managedFields with Talos's Update entries merged into its Apply entry; None if there are none.
 
-    Otherwise a field that is no longer in a manifest would stay for ever.
+    Without this, a field that is removed from a manifest would stay in the object forever.
     """
-    entries = list(_entries(found))
-    updates = [each for each in entries if _is_update_of_talos(each)]
+    entries = list(_entries(live))
+    updates = [entry for entry in entries if _is_talos_update(entry)]
     if not updates:
         return None
-    applied = [each for each in entries if each.get("manager") == TALOS and each.get("operation") == "Apply"]
+    applied = [entry for entry in entries if entry.get("manager") == TALOS and entry.get("operation") == "Apply"]
     first = (applied or updates)[0]
-    same = [each for each in (*applied, *updates) if each.get("apiVersion") == first.get("apiVersion")]
+    same = [entry for entry in (*applied, *updates) if entry.get("apiVersion") == first.get("apiVersion")]
     fields: dict[str, Any] = {}
-    for each in same:
-        fields = _merged(fields, each.get("fieldsV1") or {})
-    rest = [each for each in entries if each not in applied and each not in updates]
+    for entry in same:
+        fields = _merged(fields, entry.get("fieldsV1") or {})
+    rest = [entry for entry in entries if entry not in applied and entry not in updates]
     return [*rest, {**first, "manager": TALOS, "operation": "Apply", "fieldsV1": fields}]
 
 
-def _is_update_of_talos(entry: Mapping[str, Any]) -> bool:
+def _is_talos_update(entry: Mapping[str, Any]) -> bool:
     return entry.get("operation") == "Update" and not entry.get("subresource") and is_talos(str(entry.get("manager")))
 
 
-def _entries(found: Object) -> Iterator[Mapping[str, Any]]:
-    yield from found["metadata"].get("managedFields") or ()
+def _entries(live: Object) -> Iterator[Mapping[str, Any]]:
+    yield from live["metadata"].get("managedFields") or ()
 
 
 def _merged(one: Mapping[str, Any], other: Mapping[str, Any]) -> dict[str, Any]:

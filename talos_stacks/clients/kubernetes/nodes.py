@@ -1,4 +1,4 @@
-"""Nodes: finding one by a machine's address, cordons that have an owner, and annotations."""
+"""Find, annotate, cordon, uncordon and delete Nodes."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -13,9 +13,10 @@ _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 @dataclass(frozen=True)
 class Node:
-    """A Node as far as this project looks at it. ``unschedulable``: it is cordoned, by whomever.
+    """The fields of a Kubernetes Node that this project uses.
 
-    ``heard``: its kubelet says how it is, ready or not.
+    ``unschedulable`` is set by any cordon, not only ours. ``heard`` means that the kubelet is posting its status,
+    so the Ready condition is not Unknown. ``kubelet`` is the kubelet's version.
     """
 
     name: str
@@ -26,34 +27,36 @@ class Node:
     heard: bool
     kubelet: str
     system: str
-    """The operating system's name, as its kubelet says."""
+    """The OS image that the kubelet reports."""
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
-        """Take what the API says."""
+        """Parse a Node object."""
         metadata, status = found["metadata"], found.get("status") or {}
         return cls(
             metadata["name"],
             frozenset(address["address"] for address in status.get("addresses") or ()),
             dict(metadata.get("annotations") or {}),
             bool((found.get("spec") or {}).get("unschedulable")),
-            _says_ready(status, "True"),
-            _says_ready(status, "True", "False"),
+            _has_ready_status(status, "True"),
+            _has_ready_status(status, "True", "False"),
             *(str((status.get("nodeInfo") or {}).get(key, "")) for key in ("kubeletVersion", "osImage")),
         )
 
     @property
     def is_foreign(self) -> bool:
-        """Whether its machine runs another system than Talos, as far as its kubelet has said."""
+        """Whether the kubelet reports an operating system other than Talos."""
         return bool(self.system) and "Talos" not in self.system
 
     def is_at(self, address: str, name: str) -> bool:
-        """Whether it has this address, or this name."""
+        """Return whether the Node has this address or this name."""
         return address in self.addresses or name == self.name
 
 
-def _says_ready(status: Mapping[str, Any], *words: str) -> bool:
-    return any(each["type"] == "Ready" and each["status"] in words for each in status.get("conditions") or ())
+def _has_ready_status(status: Mapping[str, Any], *values: str) -> bool:
+    return any(
+        condition["type"] == "Ready" and condition["status"] in values for condition in status.get("conditions") or ()
+    )
 
 
 async def nodes(client: Client) -> Iterator[Node]:
@@ -62,9 +65,9 @@ async def nodes(client: Client) -> Iterator[Node]:
 
 
 async def node_at(client: Client, address: str, name: str) -> Node | None:
-    """Return the Node of the machine at an address, else the one of that name, None without either.
+    """Return the Node with this address, else the Node with this name, else None.
 
-    Nearly always one Node has both. It is asked for first: the list of a large cluster has megabytes.
+    Nearly always one Node matches both. The lookup by name comes first, because the full list can be megabytes.
     """
     named = None
     with unless_not_found():
@@ -83,24 +86,24 @@ async def last_heartbeat(client: Client, name: str) -> float:
 
 
 async def annotate(client: Client, name: str, annotations: Mapping[str, str | None]) -> None:
-    """Set annotations of a Node; None takes one away."""
+    """Set annotations on a Node. A value of None removes the annotation."""
     await client.merge(f"{_NODES}/{name}", {"metadata": {"annotations": dict(annotations)}})
 
 
 async def cordon(client: Client, name: str, owner: str) -> None:
-    """Let no new pods come to a Node, and note with the annotation ``owner`` that it was us."""
+    """Cordon a Node, and set the annotation ``owner`` to record who did it."""
     patch = {"metadata": {"annotations": {owner: "true"}}, "spec": {"unschedulable": True}}
     await client.merge(f"{_NODES}/{name}", patch)
 
 
-async def uncordon(client: Client, name: str, *noted: str) -> None:
-    """Let pods come again, and take annotations away, such as who cordoned it. A Node that is gone needs nothing."""
-    patch = {"metadata": {"annotations": dict.fromkeys(noted)}, "spec": {"unschedulable": None}}
+async def uncordon(client: Client, name: str, *annotations: str) -> None:
+    """Uncordon a Node and remove the given annotations. A missing Node is ignored."""
+    patch = {"metadata": {"annotations": dict.fromkeys(annotations)}, "spec": {"unschedulable": None}}
     with unless_not_found():
         await client.merge(f"{_NODES}/{name}", patch)
 
 
 async def delete(client: Client, name: str) -> None:
-    """Delete a Node; its pods are then deleted too. One that is gone needs nothing."""
+    """Delete a Node, which also deletes its pods. A missing Node is ignored."""
     with unless_not_found():
         await client.delete(f"{_NODES}/{name}")

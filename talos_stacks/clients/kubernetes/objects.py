@@ -1,4 +1,4 @@
-"""Objects of any kind: which one is meant, and where the API has it."""
+"""References to Kubernetes objects, and API discovery to find their paths."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -7,12 +7,12 @@ from typing import Any
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
 
 Object = Mapping[str, Any]
-"""An object as the API shows it."""
+"""A Kubernetes object as JSON."""
 
 
 @dataclass(frozen=True, order=True)
 class Reference:
-    """An object, whatever the version of its group. ``namespace`` is empty for one of the whole cluster."""
+    """Identifies an object regardless of its API version. ``namespace`` is empty for a cluster-scoped object."""
 
     kind: str
     namespace: str
@@ -26,47 +26,46 @@ class Reference:
 
 @dataclass(frozen=True)
 class Resource:
-    """Where the API has the objects of a kind: ``root`` is that of its group and version."""
+    """An API resource. ``root`` is the path of its group and version."""
 
     root: str
     plural: str
     namespaced: bool
 
     def path(self, namespace: str = "", name: str = "") -> str:
-        """Return the path of an object, of a namespace's, or of all."""
-        within = f"/namespaces/{namespace}" if self.namespaced and namespace else ""
-        return f"{self.root}{within}/{self.plural}{f'/{name}' if name else ''}"
+        """Return the path of one object, of the list in a namespace, or of the list in all namespaces."""
+        scope = f"/namespaces/{namespace}" if self.namespaced and namespace else ""
+        return f"{self.root}{scope}/{self.plural}{f'/{name}' if name else ''}"
 
 
 class Objects:
-    """Finds objects by what they say of themselves. Remembers which kinds the API has. Raises KubernetesError."""
+    """Resolves kinds to API paths, and caches discovery. Methods raise KubernetesError."""
 
     def __init__(self, client: Client) -> None:
-        """Ask nothing yet."""
         self._client = client
         self._kinds: dict[str, dict[str, Resource]] = {}
 
     async def resource(self, group: str, kind: str, version: str = "") -> Resource | None:
-        """Return where a kind is, in the first version that has it if none is given; None where there is none."""
-        for each in [version] if version else await self._versions(group):
-            root = f"/apis/{group}/{each}" if group else f"/api/{each}"
+        """Return the resource of a kind, or None. Without ``version``, use the first version that serves the kind."""
+        for candidate in [version] if version else await self._versions(group):
+            root = f"/apis/{group}/{candidate}" if group else f"/api/{candidate}"
             if kind not in self._kinds.get(root, {}):
-                self._kinds[root] = await self._listed(root)
-            if found := self._kinds[root].get(kind):
-                return found
+                self._kinds[root] = await self._discover(root)
+            if resource := self._kinds[root].get(kind):
+                return resource
         return None
 
-    async def place(self, wanted: Object) -> tuple[Reference, Resource | None]:
-        """Return which object a manifest means, and where it is; None where the API does not know its kind."""
-        group, _, version = str(wanted.get("apiVersion", "")).rpartition("/")
-        kind, metadata = str(wanted.get("kind", "")), wanted.get("metadata") or {}
+    async def place(self, manifest: Object) -> tuple[Reference, Resource | None]:
+        """Return a manifest's reference and its resource, which is None if the API server does not know the kind."""
+        group, _, version = str(manifest.get("apiVersion", "")).rpartition("/")
+        kind, metadata = str(manifest.get("kind", "")), manifest.get("metadata") or {}
         resource = await self.resource(group, kind, version)
         namespace = metadata.get("namespace") or "default"
-        in_one = resource.namespaced if resource else "namespace" in metadata
-        return Reference(kind, namespace if in_one else "", str(metadata.get("name", "")), group), resource
+        is_namespaced = resource.namespaced if resource else "namespace" in metadata
+        return Reference(kind, namespace if is_namespaced else "", str(metadata.get("name", "")), group), resource
 
     async def get(self, path: str) -> Object | None:
-        """Return an object, None where there is none."""
+        """Return an object, or None if it does not exist."""
         with unless_not_found():
             return await self._client.get(path)
         return None
@@ -74,11 +73,13 @@ class Objects:
     async def _versions(self, group: str) -> list[str]:
         if not group:
             return ["v1"]
-        found = await self.get(f"/apis/{group}") or {}
-        return [each["version"] for each in found.get("versions", ())]
+        api_group = await self.get(f"/apis/{group}") or {}
+        return [entry["version"] for entry in api_group.get("versions", ())]
 
-    async def _listed(self, root: str) -> dict[str, Resource]:
+    async def _discover(self, root: str) -> dict[str, Resource]:
         listed = (await self.get(root) or {}).get("resources", ())
         return {
-            each["kind"]: Resource(root, each["name"], each["namespaced"]) for each in listed if "/" not in each["name"]
+            entry["kind"]: Resource(root, entry["name"], entry["namespaced"])
+            for entry in listed
+            if "/" not in entry["name"]
         }

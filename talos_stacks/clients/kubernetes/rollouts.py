@@ -1,11 +1,11 @@
-"""Whether the pods of Deployments, DaemonSets and StatefulSets are those that their manifests ask for."""
+"""Rollout status of Deployments, DaemonSets and StatefulSets."""
 
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.objects import Object
 
 _COUNTS = {
-    # What is to be there, what is of the newest kind, what serves.
+    # Status fields for the desired, updated and available pods.
     "Deployment": ("replicas", "updatedReplicas", "availableReplicas"),
     "DaemonSet": ("desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"),
     "StatefulSet": ("replicas", "updatedReplicas", "availableReplicas"),
@@ -13,29 +13,29 @@ _COUNTS = {
 
 
 async def down(client: Client) -> int | None:
-    """Return how many Nodes cannot run pods now; None where no Node can, as in a cluster without a network."""
-    found = list(await nodes(client))
-    able = sum(node.ready and not node.unschedulable for node in found)
-    return len(found) - able if able else None
+    """Return how many Nodes cannot run pods; None if no Node can, as in a cluster without a CNI."""
+    all_nodes = list(await nodes(client))
+    usable = sum(node.ready and not node.unschedulable for node in all_nodes)
+    return len(all_nodes) - usable if usable else None
 
 
-def rolls_out(found: Object) -> bool:
-    """Whether an object has pods that are replaced when it changes."""
-    strategy = (found.get("spec") or {}).get("updateStrategy") or {}
-    return found.get("kind") in _COUNTS and not found["spec"].get("paused") and strategy.get("type") != "OnDelete"
+def rolls_out(workload: Object) -> bool:
+    """Return whether changing this object starts a rolling update of pods."""
+    strategy = (workload.get("spec") or {}).get("updateStrategy") or {}
+    return workload.get("kind") in _COUNTS and not workload["spec"].get("paused") and strategy.get("type") != "OnDelete"
 
 
-def behind(found: Object, *, down: int, serves: bool) -> str:
-    """Say what is missing until the pods are the newest, and with ``serves`` until they serve; empty when done.
+def behind(workload: Object, *, down: int, serves: bool) -> str:
+    """Return why a rollout is incomplete, or an empty string. With ``serves``, the pods must also be available.
 
-    As many as there are Nodes ``down`` may be missing.
+    ``down`` is the number of unavailable Nodes. That many pods may be missing.
     """
-    status, wants = found.get("status") or {}, _COUNTS[found["kind"]]
-    wanted, updated, available = (int(status.get(key) or 0) for key in wants)
-    if found["kind"] != "DaemonSet":
-        wanted = int(found["spec"].get("replicas", 1))
-    if status.get("observedGeneration", 0) < found["metadata"].get("generation", 0):
-        return "its change is not taken up yet"
-    if updated < wanted - down:
-        return f"{updated} of {wanted} pods are new"
-    return f"{available} of {wanted} pods are available" if serves and available < wanted - down else ""
+    status, fields = workload.get("status") or {}, _COUNTS[workload["kind"]]
+    desired, updated, available = (int(status.get(key) or 0) for key in fields)
+    if workload["kind"] != "DaemonSet":
+        desired = int(workload["spec"].get("replicas", 1))
+    if status.get("observedGeneration", 0) < workload["metadata"].get("generation", 0):
+        return "its controller has not observed the change yet"
+    if updated < desired - down:
+        return f"{updated} of {desired} pods are updated"
+    return f"{available} of {desired} pods are available" if serves and available < desired - down else ""

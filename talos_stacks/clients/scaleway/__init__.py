@@ -1,4 +1,4 @@
-"""What is asked of Scaleway's API itself, where no provider plugin does it."""
+"""A small Scaleway API client, for the calls that the Scaleway provider does not cover."""
 
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
 

@@ -1,4 +1,4 @@
-"""The ports of a public gateway that lead into its private networks, and the routes that lead out."""
+"""Port forwards (PAT rules) and default routes of a Scaleway Public Gateway."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -6,12 +6,12 @@ from http import HTTPStatus
 
 from talos_stacks.clients.scaleway.client import Client, ScalewayError
 
-_REFUSED = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED}
+_REJECTED = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.PRECONDITION_FAILED}
 
 
 @dataclass(frozen=True)
 class Port:
-    """A port of the gateway, and where it leads over TCP."""
+    """A TCP port forward from a public port of the gateway to a private address and port."""
 
     public: int
     address: str
@@ -20,57 +20,58 @@ class Port:
 
 @dataclass(frozen=True)
 class Open:
-    """What Scaleway knows of an open port: the id of its rule, and since when there is one."""
+    """An existing PAT rule: its ID and its creation time."""
 
     rule: str
     since: str
 
 
 class Gateway:
-    """A gateway by its public address, as it is not always there yet. Every method raises ScalewayError."""
+    """A Public Gateway, identified by its public IP because it may not exist yet. Methods raise ScalewayError."""
 
     def __init__(self, client: Client, zone: str, address: str) -> None:
-        """Ask nobody yet."""
         self._client = client
         self._address = address
         self._path = f"/vpc-gw/v2/zones/{zone}"
 
     async def ports(self) -> dict[Port, Open]:
-        """Return what is open; nothing without a gateway."""
+        """Return the existing port forwards; none if the gateway does not exist."""
         gateway = await self._id()
         return await self._ports(gateway) if gateway else {}
 
     async def open(self, wanted: Collection[Port]) -> str:
-        """Open those that are not, if there is a gateway; return why one was refused, such as for want of its machine.
+        """Create the missing port forwards, if the gateway exists. Return why one was rejected, or an empty string.
 
-        A port that leads elsewhere is an error: a machine would get what is meant for another.
+        Scaleway rejects a rule whose target machine does not exist yet. A public port that forwards to another target
+        is an error, because traffic would reach the wrong machine.
         """
-        gateway, refused = await self._id(), ""
-        there = await self._ports(gateway) if gateway else {}
-        missing = set(wanted) - there.keys() if gateway else ()
-        if taken := {port.public for port in missing} & {port.public for port in there}:
-            raise ScalewayError(HTTPStatus.CONFLICT, f"port {min(taken)} leads elsewhere: delete its rule")
+        gateway, rejection = await self._id(), ""
+        existing = await self._ports(gateway) if gateway else {}
+        missing = set(wanted) - existing.keys() if gateway else ()
+        if taken := {port.public for port in missing} & {port.public for port in existing}:
+            message = f"gateway port {min(taken)} forwards to another target; delete its PAT rule"
+            raise ScalewayError(HTTPStatus.CONFLICT, message)
         for port in missing:
             rule = {"public_port": port.public, "private_ip": port.address, "private_port": port.private}
             try:
                 await self._client.post(f"{self._path}/pat-rules", {"gateway_id": gateway, "protocol": "tcp", **rule})
             except ScalewayError as error:
-                if error.status not in _REFUSED:
+                if error.status not in _REJECTED:
                     raise
-                refused = f"{port.address}: {error}"
-        return refused
+                rejection = f"{port.address}: {error}"
+        return rejection
 
     async def shut(self, wanted: Collection[Port]) -> int:
-        """Shut those that are open, and return how many these were."""
-        found = [each.rule for port, each in (await self.ports()).items() if port in wanted]
-        for rule in found:
+        """Delete these port forwards, and return how many existed."""
+        rules = [existing.rule for port, existing in (await self.ports()).items() if port in wanted]
+        for rule in rules:
             await self._client.delete(f"{self._path}/pat-rules/{rule}")
-        return len(found)
+        return len(rules)
 
     async def _id(self) -> str | None:
-        async for each in self._client.listed(f"{self._path}/ips", "ips"):
-            if each["address"] == self._address:
-                return str(each["gateway_id"] or "") or None
+        async for ip in self._client.listed(f"{self._path}/ips", "ips"):
+            if ip["address"] == self._address:
+                return str(ip["gateway_id"] or "") or None
         return None
 
     async def _ports(self, gateway: str) -> dict[Port, Open]:
@@ -82,6 +83,8 @@ class Gateway:
 
 
 async def default_routes(client: Client, zone: str, network: str) -> dict[str, bool]:
-    """Return for each connection of a gateway to a private network, by its id, whether it pushes a default route."""
-    found = client.listed(f"/vpc-gw/v2/zones/{zone}/gateway-networks", "gateway_networks", private_network_ids=network)
-    return {each["id"]: each["push_default_route"] async for each in found}
+    """Return whether each gateway attached to a private network pushes a default route, by GatewayNetwork ID."""
+    attachments = client.listed(
+        f"/vpc-gw/v2/zones/{zone}/gateway-networks", "gateway_networks", private_network_ids=network
+    )
+    return {attachment["id"]: attachment["push_default_route"] async for attachment in attachments}

@@ -1,4 +1,9 @@
-"""A small typed client of the Talos machine API: what has to be asked of machines that the provider does not ask."""
+"""A typed client for the Talos machine API, and the health checks and etcd quorum logic built on it.
+
+- ``client`` calls one node. ``pool`` keeps one client for each node.
+- ``conditions`` defines health checks, ``polling`` waits for them, and ``cluster`` combines them into health gates.
+- ``etcd`` queries the members. ``members`` and ``quorum`` decide whether a control plane may reboot or leave.
+"""
 
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials

@@ -1,27 +1,27 @@
-"""The way to machines that are not reached at their own addresses, such as through ports of a gateway.
+"""Map node addresses to the endpoints that reach them, such as gateway port forwards.
 
-It is one for the whole process, as the system's own table of routes is: whatever connects to a machine goes by it.
+The map is global to the process, like a routing table: every connection to a node goes through it.
 """
 
 from collections.abc import Mapping
 
-_WAYS: dict[str, str] = {}
+_ENDPOINTS: dict[str, str] = {}
 
 
-def use(ways: Mapping[str, str]) -> None:
-    """Go by these: what leads to an ``address:port``, as ``host:port``. All others are reached as they are."""
-    _WAYS.clear()
-    _WAYS.update(ways)
+def use(endpoints: Mapping[str, str]) -> None:
+    """Replace the map. Keys are ``address:port`` and values ``host:port``. Other addresses are reached directly."""
+    _ENDPOINTS.clear()
+    _ENDPOINTS.update(endpoints)
 
 
 def in_use() -> dict[str, str]:
-    """Return them, for another process."""
-    return dict(_WAYS)
+    """Return a copy of the map, to pass to another process."""
+    return dict(_ENDPOINTS)
 
 
 def known(address: str, port: int) -> str | None:
-    """Return what leads to a port of a machine, None where that is reached as it is."""
-    return _WAYS.get(f"{address}:{port}")
+    """Return the mapped ``host:port``, or None if the address is reached directly."""
+    return _ENDPOINTS.get(f"{address}:{port}")
 
 
 def to(address: str, port: int) -> tuple[str, int]:
@@ -31,10 +31,10 @@ def to(address: str, port: int) -> tuple[str, int]:
 
 
 def written(host: str, port: int) -> str:
-    """Return ``host:port``, with an address of IPv6 in brackets."""
+    """Return ``host:port``, with an IPv6 address in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def url(address: str, port: int) -> str:
-    """Return the URL of an API that speaks HTTPS there."""
+    """Return the HTTPS URL that reaches a port of a node."""
     return f"https://{written(*to(address, port))}"

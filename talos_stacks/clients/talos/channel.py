@@ -47,11 +47,11 @@ class BodyReader:
     """Read the body of a response without decoding it. Data is acknowledged as it is read, which bounds the backlog."""
 
     def __init__(self, stream: client.Stream[Any, Any]) -> None:
-        """Take a stream whose response headers have arrived."""
+        """The response headers of ``stream`` must have arrived."""
         self._stream = stream
         self._consumed = 0
         transport: Any = stream._stream._transport
-        transport._ssl_protocol.max_size = BATCH  # talosapi.tls keeps the reads of all other connections small
+        transport._ssl_protocol.max_size = BATCH  # the tls module keeps the reads of all other connections small
 
     async def read(self) -> bytes:
         """Return the next ``BATCH`` bytes, fewer at the end of the stream, and none after it."""

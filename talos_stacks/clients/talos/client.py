@@ -1,4 +1,4 @@
-"""The calls this project makes of one machine, with typed answers."""
+"""The Talos API calls that this project uses, with typed results."""
 
 import contextlib
 import ssl
@@ -10,9 +10,8 @@ from typing import Any, Self, TypeVar
 from google.protobuf.empty_pb2 import Empty
 from grpclib.client import ServiceMethod
 
-from talos_stacks.clients.talos import decode as answers
-from talos_stacks.clients.talos import tls
-from talos_stacks.clients.talos.connection import Answer, Connection, Request
+from talos_stacks.clients.talos import decode, tls
+from talos_stacks.clients.talos.connection import Connection, Request, Response
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import SILENT, Code, TalosError
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2
@@ -41,24 +40,29 @@ from talos_stacks.clients.talos.models import (
     Version,
     WipeMode,
 )
+from talos_stacks.ports import TALOS_API_PORT
 
-PORT = 50000
+PORT = TALOS_API_PORT
+
 _SCHEMATIC, _MODULES = "schematic", "modules.dep"
-"""The layers of an image that are no extensions: one has its id, one lists kernel modules."""
+"""Image layers that are not extensions: one holds the schematic ID, the other lists kernel modules."""
 _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=common_pb2.NS_SYSTEM)
-"""Where talosctl keeps installer images too."""
+"""The containerd namespace for installer images. talosctl uses the same one."""
 _KUBERNETES_NAMESPACE = "k8s.io"
-_CUT = frozenset({Code.UNAVAILABLE})
+_CONNECTION_LOST = frozenset({Code.UNAVAILABLE})
 T = TypeVar("T")
 
 
 class Client:
-    """An async context manager for calls to one machine; every method raises TalosError.
+    """An async context manager for calls to one node. Every method raises TalosError.
 
-    Without credentials it speaks to a machine in maintenance mode, whose certificate proves nothing. ``relay_to`` asks
-    the machine at ``address`` to pass the calls on. ``timeout`` is the deadline of each call in seconds; calls that
-    only read are made up to ``attempts`` times while the connection breaks or nothing comes back, and those that pull
-    an image while it breaks.
+    Args:
+        credentials: None for a node in maintenance mode, whose self-signed certificate is not verified.
+        name: The node's name in messages.
+        relay_to: The target node, if the node at ``address`` is only the endpoint that proxies the calls.
+        timeout: The deadline of each call, in seconds.
+        attempts: How often to try a read-only call after a broken connection or a timeout, and an image pull after
+            a broken connection.
     """
 
     def __init__(
@@ -72,7 +76,7 @@ class Client:
         timeout: float = 10.0,
         attempts: int = 1,
     ) -> None:
-        """Check the credentials (raises CredentialsError) and connect to nothing yet; ``name`` is for messages."""
+        """Load the credentials without connecting. Raises CredentialsError."""
         self.address = address
         self._port = port
         self._context: ssl.SSLContext = credentials.context() if credentials else tls.insecure_context()
@@ -83,7 +87,7 @@ class Client:
         self._prefers_stored_kubeconfig = False
 
     async def __aenter__(self) -> Self:
-        """Make the channel; it connects with the first call."""
+        """Create the channel, which connects on the first call."""
         self._connection = Connection(self._name, self.address, self._port, self._context, self._relay_to)
         self._machine = MachineServiceStub(self._connection.channel)
         return self
@@ -91,7 +95,6 @@ class Client:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Close the connection."""
         self._connection.close()
 
     async def version(self) -> Version:
@@ -101,35 +104,35 @@ class Client:
         the other fields are empty.
         """
         try:
-            response = await self._ask(self._machine.Version, Empty())
+            response = await self._query(self._machine.Version, Empty())
         except TalosError as error:
             if error.code is not Code.UNIMPLEMENTED:
                 raise
             spec = await self._spec("runtime", "Versions.runtime.talos.dev", "version")
-            return self._readable(answers.version_resource(spec), "its version")
-        return answers.version(self._connection.single(response.messages))
+            return self._require(decode.version_resource(spec), "the version")
+        return decode.version(self._connection.single(response.messages))
 
     async def hostname(self) -> str:
-        """Ask for the machine's host name."""
-        response = await self._ask(self._machine.Hostname, Empty())
+        """Return the node's hostname."""
+        response = await self._query(self._machine.Hostname, Empty())
         return self._connection.single(response.messages).hostname
 
     async def services(self) -> dict[str, Service]:
-        """Ask for Talos's services by id: etcd, kubelet, apid and so on."""
-        response = await self._ask(self._machine.ServiceList, Empty())
+        """Return the Talos services by ID, such as etcd, kubelet and apid."""
+        response = await self._query(self._machine.ServiceList, Empty())
         listed = self._connection.single(response.messages).services
-        return {service.id: answers.service(service) for service in listed}
+        return {service.id: decode.service(service) for service in listed}
 
     async def restart_service(self, name: str) -> None:
-        """Stop a service and start it again."""
+        """Restart a Talos service."""
         request = machine_pb2.ServiceRestartRequest(id=name)
         self._connection.single((await self._connection.call(self._machine.ServiceRestart, [request], 60.0)).messages)
 
     async def containers(self) -> tuple[Container, ...]:
-        """Return the containers of the machine's pods, exited ones too, as the container runtime has them now."""
+        """Return the containers of the node's pods from the container runtime, including exited ones."""
         request = machine_pb2.ContainersRequest(namespace=_KUBERNETES_NAMESPACE, driver=common_pb2.CRI)
-        response = await self._ask(self._machine.Containers, request)
-        return answers.containers(self._connection.single(response.messages).containers)
+        response = await self._query(self._machine.Containers, request)
+        return decode.containers(self._connection.single(response.messages).containers)
 
     async def logs(self, name: str, *, container: bool = False, tail: int) -> str:
         """Return the last lines of the log of a service, or of a container by its path. They may hold secrets."""
@@ -141,52 +144,52 @@ class Client:
     async def resources(self, namespace: str, kind: str) -> dict[str, Resource]:
         """Return all resources of a type by ID."""
         listed = await self._list(cosi_pb2.ListRequest(namespace=namespace, type=kind))
-        return {message.metadata.id: answers.resource(message) for message in listed}
+        return {message.metadata.id: decode.resource(message) for message in listed}
 
     async def disks(self) -> tuple[Disk, ...]:
-        """Ask for the machine's disks; answered in maintenance mode too."""
+        """Return the node's disks. Works in maintenance mode too."""
         method = StorageServiceStub(self._connection.channel).Disks
-        response = await self._ask(method, Empty())
-        return tuple(answers.disk(disk) for disk in self._connection.single(response.messages).disks)
+        response = await self._query(method, Empty())
+        return tuple(decode.disk(disk) for disk in self._connection.single(response.messages).disks)
 
     async def machine_status(self) -> MachineStatus:
-        """Ask which stage of its life the machine is in, such as running or rebooting."""
+        """Return the machine stage, such as running or rebooting, and its readiness."""
         spec = await self._spec("runtime", "MachineStatuses.runtime.talos.dev", "machine")
-        return self._readable(answers.machine_status(spec), "its machine status")
+        return self._require(decode.machine_status(spec), "the machine status")
 
     async def time_synchronised(self) -> bool:
-        """Ask whether the machine's time follows its time servers, or is not meant to."""
+        """Return whether the node's clock is synchronized, or time sync is disabled."""
         spec = await self._spec("runtime", "TimeStatuses.v1alpha1.talos.dev", "node")
-        return self._readable(answers.time_status(spec), "the status of its time")
+        return self._require(decode.time_status(spec), "the time sync status")
 
     async def machine_configuration(self) -> str:
-        """Ask which configuration the machine runs with, secrets in it; NOT_FOUND when it has none."""
+        """Return the active machine config, including its secrets. Fails with NOT_FOUND if there is none."""
         spec = await self._spec("config", "MachineConfigs.config.talos.dev", "v1alpha1")
-        return self._readable(answers.machine_configuration(spec), "its machine configuration")
+        return self._require(decode.machine_configuration(spec), "the machine config")
 
     async def machine_configurations(self) -> dict[str, str]:
-        """Ask for its configurations by id, secrets in them: v1alpha1 is in force, persistent is on its disk."""
+        """Return the machine configs by ID, including secrets: ``v1alpha1`` is active, ``persistent`` is on disk."""
         request = cosi_pb2.ListRequest(namespace="config", type="MachineConfigs.config.talos.dev")
         listed = await self._list(request)
-        found = {each.metadata.id: answers.machine_configuration(each.spec.proto_spec) for each in listed}
-        return {name: text for name, text in found.items() if text is not None}
+        texts = {item.metadata.id: decode.machine_configuration(item.spec.proto_spec) for item in listed}
+        return {name: text for name, text in texts.items() if text is not None}
 
     @property
     def certificate(self) -> bytes | None:
-        """The certificate that the machine showed, as DER; None before the first call."""
+        """The node's server certificate as DER; None before the first call."""
         return self._connection.certificate
 
     async def passes_kernel_arguments(self) -> bool:
-        """Ask whether its configuration has kernel arguments, which `install` leaves out and `upgrade` does not."""
-        return answers.passes_kernel_arguments(await self.machine_configuration())
+        """Return whether the machine config has extra kernel arguments, which `upgrade` applies but `install` drops."""
+        return decode.passes_kernel_arguments(await self.machine_configuration())
 
     async def read(self, path: str) -> bytes:
-        """Read a file of the machine."""
+        """Read a file on the node."""
         request = machine_pb2.ReadRequest(path=path)
         return await self._collect(self._machine.Read, request)
 
     async def has(self, path: str) -> bool:
-        """Tell whether the machine has a file, without reading more than its beginning."""
+        """Return whether a file exists on the node. Only its first chunk is read."""
         chunks = self._connection.stream(self._machine.Read, machine_pb2.ReadRequest(path=path), self._timeout)
         try:
             async with contextlib.aclosing(chunks):
@@ -197,31 +200,31 @@ class Client:
             raise
 
     async def boot_id(self) -> str:
-        """Return what differs after every boot."""
+        """Return the kernel's boot ID, which changes with every boot."""
         return (await self.read("/proc/sys/kernel/random/boot_id")).decode("ascii", "replace").strip()
 
     async def apply(
         self, configuration: str, *, mode: ApplyMode = ApplyMode.AUTO, dry_run: bool = False, timeout: float = 60.0
     ) -> Applied:
-        """Give the machine its configuration; refused ones are INVALID_ARGUMENT."""
+        """Apply a machine config. Fails with INVALID_ARGUMENT if Talos rejects it."""
         request = machine_pb2.ApplyConfigurationRequest(data=configuration.encode(), mode=mode.value, dry_run=dry_run)
         response = await self._connection.call(self._machine.ApplyConfiguration, [request], timeout)
-        return answers.applied(self._connection.single(response.messages))
+        return decode.applied(self._connection.single(response.messages))
 
     async def bootstrap(self, *, recover: bool = False, skip_hash_check: bool = False, timeout: float = 60.0) -> None:
-        """Start the cluster's etcd on this machine; ALREADY_EXISTS when it has etcd's data already."""
+        """Bootstrap etcd on this node. Fails with ALREADY_EXISTS if the node has etcd data."""
         request = machine_pb2.BootstrapRequest(recover_etcd=recover, recover_skip_hash_check=skip_hash_check)
         response = await self._connection.call(self._machine.Bootstrap, [request], timeout)
         self._connection.single(response.messages)
 
     async def reboot(self, mode: RebootMode = RebootMode.DEFAULT) -> str:
-        """Ask for a reboot and return the id its events carry."""
+        """Request a reboot, and return the actor ID of its events."""
         request = machine_pb2.RebootRequest(mode=mode.value)
         response = await self._connection.call(self._machine.Reboot, [request], self._timeout)
         return self._connection.single(response.messages).actor_id
 
     async def shutdown(self, *, force: bool = False) -> str:
-        """Ask for a shutdown and return the id its events carry."""
+        """Request a shutdown, and return the actor ID of its events."""
         request = machine_pb2.ShutdownRequest(force=force)
         response = await self._connection.call(self._machine.Shutdown, [request], self._timeout)
         return self._connection.single(response.messages).actor_id
@@ -235,7 +238,7 @@ class Client:
         labels: tuple[str, ...] = (),
         user_disks: tuple[str, ...] = (),
     ) -> str:
-        """Ask for the machine to be wiped, only the partitions of these labels if any; return the id of its events."""
+        """Request a reset, and return the actor ID of its events. ``labels`` limits the wipe to those partitions."""
         request = machine_pb2.ResetRequest(
             graceful=graceful,
             reboot=reboot,
@@ -247,85 +250,85 @@ class Client:
         return self._connection.single(response.messages).actor_id
 
     async def partitions(self) -> frozenset[str]:
-        """Return the ids of the volumes that have a block device, unlike those that are directories."""
+        """Return the IDs of the volumes that are backed by a block device rather than a directory."""
         listed = await self._list(cosi_pb2.ListRequest(namespace="runtime", type="VolumeStatuses.block.talos.dev"))
-        locations = {each.metadata.id: answers.volume_location(each.spec.proto_spec) for each in listed}
-        return frozenset(name for name, location in locations.items() if self._readable(location, f"volume {name}"))
+        locations = {item.metadata.id: decode.volume_location(item.spec.proto_spec) for item in listed}
+        return frozenset(name for name, location in locations.items() if self._require(location, f"volume {name}"))
 
     async def schematic(self) -> str:
-        """Ask for the id of the schematic that the running image was built from; empty where no factory built it."""
+        """Return the schematic ID of the running image; empty if it was not built by an Image Factory."""
         return (await self._layers()).get(_SCHEMATIC, "")
 
     async def extensions(self) -> tuple[str, ...]:
-        """Ask for the names of the system extensions in the running image."""
+        """Return the names of the system extensions in the running image."""
         return tuple(sorted((await self._layers()).keys() - {_SCHEMATIC, _MODULES}))
 
     async def _layers(self) -> dict[str, str]:
         request = cosi_pb2.ListRequest(namespace="runtime", type="ExtensionStatuses.runtime.talos.dev")
-        return answers.layers([each.spec.proto_spec for each in await self._list(request)])
+        return decode.layers([item.spec.proto_spec for item in await self._list(request)])
 
     async def pull(self, image: str, *, timeout: float = 600.0) -> None:
-        """Pull an installer image and keep it for `install`; NOT_FOUND where there is none of that name."""
+        """Pull an installer image for `install`. Fails with NOT_FOUND if the image does not exist."""
         request = image_pb2.ImageServicePullRequest(containerd=_INSTALLERS, image_ref=image)
 
-        async def pulled() -> None:
+        async def pull_image() -> None:
             async for _ in self._connection.stream(ImageServiceStub(self._connection.channel).Pull, request, timeout):
                 pass
 
         try:
-            await self._repeated(pulled, _CUT)
+            await self._with_retries(pull_image, _CONNECTION_LOST)
         except TalosError as error:
             if error.code is not Code.UNIMPLEMENTED:
                 raise
             await self._pull_into(common_pb2.NS_SYSTEM, image, timeout)  # before Talos 1.13
 
     async def pull_component(self, component: Component, image: str, *, timeout: float = 600.0) -> None:
-        """Pull the image of a part of Kubernetes; NOT_FOUND where there is none of that name."""
+        """Pull the image of a Kubernetes component. Fails with NOT_FOUND if the image does not exist."""
         await self._pull_into(common_pb2.NS_SYSTEM if component is KUBELET else common_pb2.NS_CRI, image, timeout)
 
     async def _pull_into(self, namespace: Any, image: str, timeout: float) -> None:
         request = machine_pb2.ImagePullRequest(namespace=namespace, reference=image)
-        ask = partial(self._connection.call, self._machine.ImagePull, [request], timeout)
-        self._connection.single((await self._repeated(ask, _CUT)).messages)
+        call = partial(self._connection.call, self._machine.ImagePull, [request], timeout)
+        self._connection.single((await self._with_retries(call, _CONNECTION_LOST)).messages)
 
     async def component(self, component: Component) -> Running:
-        """Ask with which image a part of Kubernetes is to run; NOT_FOUND where it is not to run at all."""
+        """Return the image that Talos runs a Kubernetes component with. Fails with NOT_FOUND if it does not run it."""
         resource = await self._resource(component.namespace, component.resource, component.name)
-        image = self._readable(answers.component_image(component, resource.spec.proto_spec), component.name)
+        image = self._require(decode.component_image(component, resource.spec.proto_spec), component.name)
         return Running(image, resource.metadata.version)
 
     async def manifests(self) -> dict[str, list[dict[str, Any]]]:
-        """Ask a control plane for the objects that Talos makes in Kubernetes, secrets in them, by their manifest."""
+        """Return a control plane's bootstrap manifests: the Kubernetes objects, including secrets, by manifest ID."""
         request = cosi_pb2.ListRequest(namespace="controlplane", type="Manifests.kubernetes.talos.dev")
-        listed = sorted(await self._list(request), key=lambda each: each.metadata.id)
-        specs = {each.metadata.id: answers.manifest(each.spec.proto_spec) for each in listed}
-        return {name: self._readable(objects, "a manifest") for name, objects in specs.items()}
+        listed = sorted(await self._list(request), key=lambda item: item.metadata.id)
+        specs = {item.metadata.id: decode.manifest(item.spec.proto_spec) for item in listed}
+        return {name: self._require(objects, "a manifest") for name, objects in specs.items()}
 
     async def install(self, image: str, *, timeout: float = 600.0) -> Installed:
-        """Install a pulled image beside what runs, to be booted next; from Talos 1.13 on, UNIMPLEMENTED before.
+        """Install a pulled image into the other boot slot, without rebooting. ``timeout`` is for each line of output.
 
-        ``timeout`` is for each line of the installer. FAILED_PRECONDITION where an installer is at work already.
+        Fails with UNIMPLEMENTED before Talos 1.13, and with FAILED_PRECONDITION if an installer is already running.
         """
         source = lifecycle_pb2.InstallArtifactsSource(image_name=image)
         request = lifecycle_pb2.LifecycleServiceUpgradeRequest(containerd=_INSTALLERS, source=source)
         method = LifecycleServiceStub(self._connection.channel).Upgrade
         parts = [part.progress async for part in self._connection.stream(method, request, timeout)]
-        return answers.installed(parts)
+        return decode.installed(parts)
 
     async def upgrade(self, image: str, *, stage: bool = False, force: bool = False, timeout: float = 600.0) -> str:
-        """Ask for an upgrade to this installer image, reboot included, and return the id of its events.
+        """Request an upgrade, which includes the reboot, and return the actor ID of its events.
 
-        An answer says that the image is there and etcd may spare the machine, not that anything was installed.
+        Success only means that the image was pulled and Talos's etcd check passed. Nothing is installed yet.
         """
         request = machine_pb2.UpgradeRequest(image=image, stage=stage, force=force)
         response = await self._connection.call(self._machine.Upgrade, [request], timeout)
         return self._connection.single(response.messages).actor_id
 
     async def kubeconfig(self) -> str:
-        """Ask a control plane for an administrator's kubeconfig, which is a secret."""
-        text = answers.kubeconfig(await self._collect(self._machine.Kubeconfig, Empty()))
+        """Return a new admin kubeconfig from a control plane. It is a secret."""
+        text = decode.kubeconfig(await self._collect(self._machine.Kubeconfig, Empty()))
         if text is None:
-            raise self._connection.error(Code.INTERNAL, "its kubeconfig is not an archive with a file kubeconfig")
+            raise self._connection.error(Code.INTERNAL, "the Kubeconfig response is not an archive with a kubeconfig")
         return text
 
     async def session_kubeconfig(self) -> str:
@@ -342,58 +345,58 @@ class Client:
     async def cluster_members(self) -> tuple[ClusterMember, ...]:
         """List the nodes that cluster discovery knows; there are none if it is disabled."""
         listed = await self._list(cosi_pb2.ListRequest(namespace="cluster", type="Members.cluster.talos.dev"))
-        return tuple(self._readable(answers.cluster_member(item.spec.proto_spec), "a member") for item in listed)
+        return tuple(self._require(decode.cluster_member(item.spec.proto_spec), "a member") for item in listed)
 
     async def etcd_members(self, *, local: bool = False) -> tuple[EtcdMember, ...]:
-        """Ask a control plane for etcd's members; ``local`` asks its own member alone."""
+        """Return the etcd members. With ``local``, query only this node's member."""
         request = machine_pb2.EtcdMemberListRequest(query_local=local)
-        call = self._ask(self._machine.EtcdMemberList, request)
+        call = self._query(self._machine.EtcdMemberList, request)
         response = await (self._if_etcd_runs(call) if local else call)
-        return tuple(answers.etcd_member(member) for member in self._connection.single(response.messages).members)
+        return tuple(decode.etcd_member(member) for member in self._connection.single(response.messages).members)
 
     async def etcd_status(self) -> EtcdStatus:
-        """Ask a control plane's own member how it is."""
-        response = await self._if_etcd_runs(self._ask(self._machine.EtcdStatus, Empty()))
-        return answers.etcd_status(self._connection.single(response.messages).member_status)
+        """Return the status of this node's etcd member."""
+        response = await self._if_etcd_runs(self._query(self._machine.EtcdStatus, Empty()))
+        return decode.etcd_status(self._connection.single(response.messages).member_status)
 
     async def forfeit_leadership(self) -> None:
-        """Let another member lead etcd, where this one does."""
+        """Transfer etcd leadership to another member, if this one is the leader."""
         request = machine_pb2.EtcdForfeitLeadershipRequest()
         call = self._connection.call(self._machine.EtcdForfeitLeadership, [request], self._timeout)
         response = await self._if_etcd_runs(call)
         self._connection.single(response.messages)
 
     async def remove_member(self, member: int) -> None:
-        """Take another member out of etcd by its id; NOT_FOUND where there is none."""
+        """Remove another etcd member by ID. Fails with NOT_FOUND if there is no such member."""
         request = machine_pb2.EtcdRemoveMemberByIDRequest(member_id=member)
         response = await self._connection.call(self._machine.EtcdRemoveMemberByID, [request], self._timeout)
         self._connection.single(response.messages)
 
     async def etcd_snapshot(self, *, timeout: float = 60.0) -> AsyncIterator[bytes]:
-        """Stream a snapshot of etcd, which holds every secret of the cluster."""
+        """Stream an etcd snapshot, which contains every secret of the cluster."""
         request = machine_pb2.EtcdSnapshotRequest()
         async with contextlib.aclosing(self._connection.download(self._machine.EtcdSnapshot, request, timeout)) as data:
             async for batch in data:
                 yield batch
 
     async def etcd_recover(self, snapshot: AsyncIterator[bytes], *, timeout: float = 600.0) -> None:
-        """Give a control plane a snapshot to start etcd from; FAILED_PRECONDITION where it has no disk for it yet."""
-        pieces = (common_pb2.Data(bytes=piece) async for piece in snapshot)
-        response = await self._connection.upload(self._machine.EtcdRecover, pieces, timeout)
+        """Upload a snapshot to bootstrap etcd from. Fails with FAILED_PRECONDITION until the node's disk is ready."""
+        chunks = (common_pb2.Data(bytes=chunk) async for chunk in snapshot)
+        response = await self._connection.upload(self._machine.EtcdRecover, chunks, timeout)
         self._connection.single(response.messages)
 
     async def etcd_defragment(self, *, timeout: float = 300.0) -> None:
-        """Let a control plane's own member give free space back; it answers nobody meanwhile."""
+        """Defragment this node's etcd member, which serves no requests meanwhile."""
         response = await self._connection.call(self._machine.EtcdDefragment, [Empty()], timeout)
         self._connection.single(response.messages)
 
     async def etcd_alarms(self) -> tuple[EtcdAlarm, ...]:
-        """Ask a control plane which alarms are raised, of all members."""
-        response = await self._if_etcd_runs(self._ask(self._machine.EtcdAlarmList, Empty()))
-        return answers.etcd_alarms(self._connection.single(response.messages).member_alarms)
+        """Return the active alarms of all etcd members."""
+        response = await self._if_etcd_runs(self._query(self._machine.EtcdAlarmList, Empty()))
+        return decode.etcd_alarms(self._connection.single(response.messages).member_alarms)
 
     async def etcd_disarm(self) -> None:
-        """End all alarms."""
+        """Disarm all etcd alarms."""
         response = await self._connection.call(self._machine.EtcdAlarmDisarm, [Empty()], self._timeout)
         self._connection.single(response.messages)
 
@@ -410,7 +413,7 @@ class Client:
             except TalosError:
                 return
             if etcd and etcd.state != "Running":
-                cure = f"`talosctl -n {self._relay_to or self.address} service etcd` says why it is not running"
+                cure = f"see `talosctl -n {self._relay_to or self.address} service etcd` for why it is not running"
                 raise self._connection.error(
                     Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", cure=cure
                 )
@@ -424,34 +427,33 @@ class Client:
             response = await self._connection.call(StateStub(self._connection.channel).Get, [request], timeout)
         except TalosError:
             return None
-        text = answers.stored_kubeconfig(response.resource.spec.proto_spec)
+        text = decode.stored_kubeconfig(response.resource.spec.proto_spec)
         self._prefers_stored_kubeconfig = text is not None
         return text
 
-    async def _ask(self, method: ServiceMethod[Request, Answer], request: Request) -> Answer:
-        return await self._repeated(lambda: self._connection.call(method, [request], self._timeout))
+    async def _query(self, method: ServiceMethod[Request, Response], request: Request) -> Response:
+        return await self._with_retries(lambda: self._connection.call(method, [request], self._timeout))
 
     async def _spec(self, namespace: str, kind: str, name: str) -> bytes:
-        """Ask for a resource of the machine's state, as the bytes of its spec."""
+        """Return the serialized spec of a COSI resource."""
         return (await self._resource(namespace, kind, name)).spec.proto_spec
 
     async def _resource(self, namespace: str, kind: str, name: str) -> cosi_pb2.Resource:
         request = cosi_pb2.GetRequest(namespace=namespace, type=kind, id=name)
-        return (await self._ask(StateStub(self._connection.channel).Get, request)).resource
+        return (await self._query(StateStub(self._connection.channel).Get, request)).resource
 
     async def _list(self, request: cosi_pb2.ListRequest) -> list[cosi_pb2.Resource]:
-        """Ask for all resources of a kind."""
         method = StateStub(self._connection.channel).List
 
-        async def listed() -> list[cosi_pb2.Resource]:
-            answer = self._connection.stream(method, request, self._timeout)
-            return [part.resource async for part in answer]
+        async def list_all() -> list[cosi_pb2.Resource]:
+            responses = self._connection.stream(method, request, self._timeout)
+            return [part.resource async for part in responses]
 
-        return await self._repeated(listed)
+        return await self._with_retries(list_all)
 
-    def _readable(self, value: T | None, what: str) -> T:
+    def _require(self, value: T | None, what: str) -> T:
         if value is None:
-            raise self._connection.error(Code.INTERNAL, f"{what} cannot be read")
+            raise self._connection.error(Code.INTERNAL, f"cannot decode {what}")
         return value
 
     async def _collect(self, method: ServiceMethod[Request, common_pb2.Data], request: Request) -> bytes:
@@ -459,13 +461,13 @@ class Client:
             chunks = self._connection.stream(method, request, self._timeout)
             return b"".join([chunk.bytes async for chunk in chunks])
 
-        return await self._repeated(collect)
+        return await self._with_retries(collect)
 
-    async def _repeated(self, ask: Callable[[], Awaitable[T]], after: frozenset[Code] = SILENT) -> T:
+    async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = SILENT) -> T:
         for _ in range(self._attempts - 1):
             try:
-                return await ask()
+                return await call()
             except TalosError as error:
-                if error.refused or error.code not in after:
+                if error.refused or error.code not in retry_on:
                     raise
-        return await ask()
+        return await call()

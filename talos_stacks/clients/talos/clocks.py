@@ -1,4 +1,4 @@
-"""The clocks of a machine and of this computer, for when a certificate is not valid or time is not synchronised."""
+"""Compare a node's clock with the local one, to explain invalid certificates and time sync failures."""
 
 from datetime import UTC, datetime
 
@@ -9,19 +9,19 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError
 from talos_stacks.clients.talos.pool import Fleet, Machine
 
-_START_TIME = 19  # field 22 of /proc/PID/stat, counted from the one after the command
+_START_TIME = 19  # field 22 of /proc/PID/stat, counted from the field after the command
 _TICKS = 100  # per second
-CURE = "fix its time: its hardware clock must be about right and it must reach its time servers, see machine.time"
+CURE = "fix the node's time: the hardware clock must be roughly right and the NTP servers (machine.time) reachable"
 
 
 def told(machine: datetime | None) -> str:
-    """Say what both clocks show; the machine's where it is known."""
-    here = f"{_text(datetime.now(UTC))} here"
-    return f"its clock says {_text(machine)}, and it is {here}" if machine else f"it is {here}"
+    """Describe the local time, and the node's time if it is known."""
+    local = f"local time is {_format(datetime.now(UTC))}"
+    return f"node time is {_format(machine)}, {local}" if machine else local
 
 
 async def of_machine(client: Client) -> datetime | None:
-    """Return the machine's time, None when it does not tell: Linux keeps the moment of the boot and the time since."""
+    """Return the node's time, computed from its boot time and uptime; None if these cannot be read."""
     try:
         booted, uptime = await _boot_time(client), await client.read("/proc/uptime")
         return datetime.fromtimestamp(booted + float(uptime.split()[0]), UTC)
@@ -36,21 +36,21 @@ async def of_process(client: Client, pid: int) -> float:
 
 
 async def _boot_time(client: Client) -> int:
-    words = (await client.read("/proc/stat")).split()
-    return int(words[words.index(b"btime") + 1])
+    fields = (await client.read("/proc/stat")).split()
+    return int(fields[fields.index(b"btime") + 1])
 
 
 async def of_certificate(fleet: Fleet, machine: Machine) -> str | None:
-    """Say when a machine's certificate is valid if that is not now; it made it itself, by its own clock."""
-    shown = await https.certificate(str(machine.address), fleet.ports.talos, within=fleet.call_timeout)
-    certificate = x509.load_der_x509_certificate(shown) if shown else None
+    """Describe the validity period of a node's certificate if it excludes now. The node issued it by its own clock."""
+    der = await https.certificate(str(machine.address), fleet.ports.talos, within=fleet.call_timeout)
+    certificate = x509.load_der_x509_certificate(der) if der else None
     now = datetime.now(UTC)
     if certificate and certificate.not_valid_before_utc > now:
-        return f"it is valid from {_text(certificate.not_valid_before_utc)} on, and it is {_text(now)} here"
+        return f"the certificate is valid from {_format(certificate.not_valid_before_utc)}, {told(None)}"
     if certificate and certificate.not_valid_after_utc < now:
-        return f"it was valid until {_text(certificate.not_valid_after_utc)}, and it is {_text(now)} here"
+        return f"the certificate expired at {_format(certificate.not_valid_after_utc)}, {told(None)}"
     return None
 
 
-def _text(time: datetime) -> str:
+def _format(time: datetime) -> str:
     return f"{time:%Y-%m-%d %H:%M:%S} UTC"

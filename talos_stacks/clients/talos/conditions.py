@@ -1,4 +1,4 @@
-"""What is asked of machines: named conditions, each of which says what is unmet or None."""
+"""Health conditions of a node. A check returns None if its condition holds, and otherwise an Unmet."""
 
 import asyncio
 import contextlib
@@ -15,25 +15,25 @@ from talos_stacks.clients.talos.unmet import Unmet
 
 @dataclass(frozen=True)
 class Condition:
-    """A condition by the name that follows "waiting for". A call that fails in ``look`` leaves it unmet."""
+    """A health check. ``name`` completes "waiting for" in messages. A failed call in ``look`` counts as unmet."""
 
     name: str
     look: Callable[[Fleet, Machine], Awaitable[Unmet | None]]
 
     async def unmet(self, fleet: Fleet, machine: Machine) -> Unmet | None:
-        """Look once. Raises CredentialsError."""
+        """Check once. Raises CredentialsError."""
         try:
-            found = await self.look(fleet, machine)
+            unmet = await self.look(fleet, machine)
         except TalosError as error:
-            found = Unmet(error.message, error.cure or f"`talosctl -n {machine.address} services` shows their state")
+            unmet = Unmet(error.message, error.cure or f"see `talosctl -n {machine.address} services`")
             if error.code is Code.UNAUTHENTICATED and (times := await clocks.of_certificate(fleet, machine)):
-                found = Unmet(f"{error.message}: {times}", clocks.CURE)
-        return found and replace(found, waiting_for=found.waiting_for or self.name)
+                unmet = Unmet(f"{error.message}: {times}", clocks.CURE)
+        return unmet and replace(unmet, waiting_for=unmet.waiting_for or self.name)
 
 
 async def first_unmet(fleet: Fleet, machine: Machine, conditions: Sequence[Condition]) -> Unmet | None:
-    """Look once and return the first condition that is unmet."""
-    # One call at a time: a connection that is lost takes every call on it along.
+    """Check each condition once, and return the first that is unmet."""
+    # One call at a time, because a lost connection fails every call that is in flight on it.
     for condition in conditions:
         if unmet := await condition.unmet(fleet, machine):
             return unmet
@@ -41,7 +41,7 @@ async def first_unmet(fleet: Fleet, machine: Machine, conditions: Sequence[Condi
 
 
 async def in_maintenance(fleet: Fleet, machine: Machine) -> bool:
-    """Tell whether the machine answers without credentials, as one without a configuration does."""
+    """Return whether the node is in maintenance mode, in which it accepts calls without credentials."""
     try:
         await (await fleet.anonymous(machine)).version()
     except TalosError:
@@ -50,66 +50,66 @@ async def in_maintenance(fleet: Fleet, machine: Machine) -> bool:
 
 
 def unless_in_maintenance(*conditions: Condition) -> Condition:
-    """Return the condition that all of these hold, or that the machine waits for its first configuration."""
+    """Return a condition that holds if all of these hold, or if the node is in maintenance mode."""
 
-    async def look(fleet: Fleet, machine: Machine) -> Unmet | None:
+    async def check(fleet: Fleet, machine: Machine) -> Unmet | None:
         unmet = await first_unmet(fleet, machine, conditions)
         return None if unmet and await in_maintenance(fleet, machine) else unmet
 
-    return Condition("it to answer", look)
+    return Condition("the Talos API to respond", check)
 
 
 def rebooted(boot_id: str) -> Condition:
-    """Return the condition that the machine runs another boot than that of ``boot_id``."""
+    """Return the condition that the node's boot ID differs from ``boot_id``."""
 
-    async def look(fleet: Fleet, machine: Machine) -> Unmet | None:
-        cure = "check on its console whether it still shuts down, or boots and fails"
+    async def check(fleet: Fleet, machine: Machine) -> Unmet | None:
+        cure = "check the node's console: it may still be shutting down, or fail to boot"
         try:
-            back = await (await fleet.client(machine)).boot_id() != boot_id
+            has_rebooted = await (await fleet.client(machine)).boot_id() != boot_id
         except TalosError as error:
             if error.code is Code.UNAUTHENTICATED:
                 raise
             return Unmet(error.message, cure)
-        return None if back else Unmet("it has not rebooted since the change", cure)
+        return None if has_rebooted else Unmet("the boot ID has not changed", cure)
 
-    return Condition("it to be back from its reboot", look)
+    return Condition("the node to come back from its reboot", check)
 
 
-async def _answers(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def _responds(fleet: Fleet, machine: Machine) -> Unmet | None:
     await (await fleet.client(machine)).version()
     return None
 
 
 async def _booted(fleet: Fleet, machine: Machine) -> Unmet | None:
-    """A control plane without etcd does not get to the end of its boot."""
+    """Check for the running stage, which a control plane only reaches once etcd is up."""
     try:
         status = await (await fleet.client(machine)).machine_status()
     except TalosError as error:
         if error.code in {Code.UNIMPLEMENTED, Code.NOT_FOUND}:
-            return None  # a Talos without this resource; the other conditions stand for themselves
+            return None  # this Talos version lacks the resource, so rely on the other conditions
         raise
     if status.stage is Stage.RUNNING:
         return None
-    seen = _told(status)
+    stage = _describe_stage(status)
     with contextlib.suppress(TalosError):
-        if "etcd" in seen and (await (await fleet.client(machine)).etcd_status()).is_learner:
-            return Unmet(f"{seen}, and its member is a learner that does not vote yet", _etcd_cure(machine))
-    return Unmet(seen, f"`talosctl -n {machine.address} services` and `... dmesg` say how far it is")
+        if "etcd" in stage and (await (await fleet.client(machine)).etcd_status()).is_learner:
+            return Unmet(f"{stage}, and the etcd member is still a learner", _etcd_hint(machine))
+    return Unmet(stage, f"see `talosctl -n {machine.address} services` and `talosctl -n {machine.address} dmesg`")
 
 
 async def _ready(fleet: Fleet, machine: Machine) -> Unmet | None:
     status = await (await fleet.client(machine)).machine_status()
     if status.stage is Stage.RUNNING and status.ready:
         return None
-    return Unmet(_told(status), f"`talosctl -n {machine.address} dmesg` says how far it is")
+    return Unmet(_describe_stage(status), f"see `talosctl -n {machine.address} dmesg`")
 
 
-def _told(status: MachineStatus) -> str:
+def _describe_stage(status: MachineStatus) -> str:
     reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
-    return f"it is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
+    return f"the machine stage is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
 
 
-async def _time_synchronised(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def _time_synchronized(fleet: Fleet, machine: Machine) -> Unmet | None:
     client = await fleet.client(machine)
     try:
         if await client.time_synchronised():
@@ -118,18 +118,18 @@ async def _time_synchronised(fleet: Fleet, machine: Machine) -> Unmet | None:
         if error.code in {Code.UNIMPLEMENTED, Code.NOT_FOUND}:
             return None
         raise
-    return Unmet(f"its time is not synchronised: {clocks.told(await clocks.of_machine(client))}", clocks.CURE)
+    return Unmet(f"the clock is not synchronized: {clocks.told(await clocks.of_machine(client))}", clocks.CURE)
 
 
 def _unhealthy(machine: Machine, name: str, service: Service | None) -> Unmet | None:
     if service and service.up:
         return None
-    seen = f"{name} is {service.state}" if service else f"it has no service {name}"
+    state = f"{name} is {service.state}" if service else f"the node has no {name} service"
     if service and service.state == "Running":
-        seen = f"{name} is running but not healthy"
+        state = f"{name} is running but not healthy"
     if service and service.message:
-        seen += f": {service.message}"
-    return Unmet(seen, f"`talosctl -n {machine.address} logs {name}` says why")
+        state += f": {service.message}"
+    return Unmet(state, f"see `talosctl -n {machine.address} logs {name}`")
 
 
 async def _etcd_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
@@ -148,76 +148,81 @@ async def _kubelet_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
 
 
 def votes(peers: Sequence[Machine]) -> Condition:
-    """Return the condition that the machine's etcd member votes, in its own member list and in that of every peer."""
+    """Return the condition that the node is an etcd voter, in its own member list and in that of every peer."""
 
-    async def look(fleet: Fleet, machine: Machine) -> Unmet | None:
+    async def check(fleet: Fleet, machine: Machine) -> Unmet | None:
         status = await (await fleet.client(machine)).etcd_status()
         if not status.leader:
-            return Unmet("its member knows of no leader", _etcd_cure(machine))
+            return Unmet(f"etcd on {machine.name} has no leader", _etcd_hint(machine))
         lists = await asyncio.gather(*(_member_list(fleet, peer) for peer in (machine, *peers)))
         for peer, members in zip((machine, *peers), lists, strict=True):
             if isinstance(members, TalosError):
-                return Unmet(f"{peer.name} does not say who the members are: {members.message}", members.cure)
+                return Unmet(f"cannot list the etcd members on {peer.name}: {members.message}", members.cure)
             member = next((member for member in members if member.id == status.member_id), None)
             if member is None:
-                return Unmet(f"{peer.name} does not have it among the members", _etcd_cure(peer))
+                return Unmet(f"{peer.name} does not list {machine.name} as a member", _etcd_hint(peer))
             if member.is_learner:
-                return Unmet(f"{peer.name} has it as a learner that does not vote yet", _etcd_cure(peer))
+                return Unmet(f"{peer.name} still lists {machine.name} as a learner", _etcd_hint(peer))
         return None
 
-    return Condition("its etcd member to vote", look)
+    return Condition("the node to be a voting etcd member", check)
 
 
 async def _kubernetes_ready(fleet: Fleet, machine: Machine) -> Unmet | None:
-    """Ask at the machine's own address."""
-    cure = f"`talosctl -n {machine.address} containers -k` and the logs of kube-apiserver say why"
+    """Query /readyz at the node's own address, not at the cluster endpoint."""
+    cure = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
         context = await fleet.kubernetes_context(machine)
         address, port = str(machine.address), fleet.ports.kubernetes
-        answer = await kubernetes.readyz(address, context, port=port, timeout=fleet.call_timeout)
+        readiness = await kubernetes.readyz(address, context, port=port, timeout=fleet.call_timeout)
     except CredentialsError as error:
         return Unmet(str(error), cure)
     except kubernetes.KubernetesError as error:
         fleet.forget_kubernetes(machine)
         return Unmet(str(error), cure)
-    if answer.ready:
+    if readiness.ready:
         return None
-    if answer.status == HTTPStatus.UNAUTHORIZED:
+    if readiness.status == HTTPStatus.UNAUTHORIZED:
         fleet.forget_kubernetes(machine)
-    failing = f", failing: {', '.join(answer.failing)}" if answer.failing else ""
-    return Unmet(f"it answers with status {answer.status}{failing}", cure)
+    failing = f", failing: {', '.join(readiness.failing)}" if readiness.failing else ""
+    return Unmet(f"/readyz returned status {readiness.status}{failing}", cure)
 
 
 async def _member_list(fleet: Fleet, machine: Machine) -> tuple[EtcdMember, ...] | TalosError:
-    """Return the members as this machine's own etcd has them, or why it does not say."""
+    """Return the member list of this node's etcd, or the error from querying it."""
     try:
         return await (await fleet.client(machine)).etcd_members(local=True)
     except TalosError as error:
         return error
 
 
-def _etcd_cure(machine: Machine) -> str:
-    return f"`talosctl -n {machine.address} etcd members` and `... logs etcd` say more"
+def _etcd_hint(machine: Machine) -> str:
+    return f"see `talosctl -n {machine.address} etcd members` and `talosctl -n {machine.address} logs etcd`"
 
 
-ANSWERS = Condition("its machine API to answer with the cluster's certificate", _answers)
-BOOTED = Condition("it to have booted", _booted)
-READY = Condition("it to run and be ready", _ready)
-TIME = Condition("its time to be synchronised", _time_synchronised)
+ANSWERS = Condition("the Talos API to respond with the cluster's certificate", _responds)
+BOOTED = Condition("the node to finish booting", _booted)
+READY = Condition("the node to be running and ready", _ready)
+TIME = Condition("the clock to be synchronized", _time_synchronized)
 ETCD = Condition("etcd to be healthy", _etcd_healthy)
-KUBERNETES = Condition("the Kubernetes API on it to be ready", _kubernetes_ready)
+KUBERNETES = Condition("the node's Kubernetes API to be ready", _kubernetes_ready)
 KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)
-STATIC_PODS = Condition("its static pods to be ready", static_pods.unmet)
-USER_PODS = Condition("its changed static pods to run", user_pods.unmet)
+STATIC_PODS = Condition("the static pods to be ready", static_pods.unmet)
+USER_PODS = Condition("the changed static pods to run", user_pods.unmet)
 
 SERVES = (KUBELET, USER_PODS, STATIC_PODS, KUBERNETES)
-"""A control plane runs Kubernetes with its current configuration. The order matters: /readyz is asked last, when the
-old API server is known to be gone."""
+"""A control plane runs Kubernetes with its current configuration. The order matters: /readyz is queried last, when
+the old API server is known to be gone."""
 
 WORKER = (ANSWERS, TIME, BOOTED, KUBELET, USER_PODS)
-"""What a worker must do to be healthy."""
+"""The conditions of a healthy worker."""
 
 
 def control_plane(peers: Sequence[Machine] = ()) -> tuple[Condition, ...]:
-    """Return what a control plane must do to be healthy, also in the eyes of its peers."""
+    """Return the conditions of a healthy control plane. Each of ``peers`` must list it as an etcd voter."""
     return (ANSWERS, TIME, BOOTED, ETCD, votes(peers), *SERVES)
+
+
+def control_plane_checks(control_planes: Sequence[Machine]) -> list[tuple[Machine, tuple[Condition, ...]]]:
+    """Pair each control plane with its health conditions, using all the others as its peers."""
+    return [(node, control_plane([peer for peer in control_planes if peer is not node])) for node in control_planes]

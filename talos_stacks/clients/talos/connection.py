@@ -1,4 +1,4 @@
-"""One connection to one machine: deadlines, relaying, and what failed in words of this room."""
+"""One gRPC connection to a node: deadlines, proxying to another node, and translating failures to TalosError."""
 
 import asyncio
 import ssl
@@ -12,7 +12,7 @@ from grpclib.encoding.base import StatusDetailsCodecBase
 from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
 from h2.exceptions import H2Error
 
-from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.channel import BodyReader, Channel
 from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.framing import FramingError, MessageSplitter
@@ -20,107 +20,109 @@ from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
 
 T = TypeVar("T")
 Request = TypeVar("Request", bound=Message)
-Answer = TypeVar("Answer", bound=Message)
+Response = TypeVar("Response", bound=Message)
 _GRACE = 5.0
 """Seconds added to the deadline that Talos gets, so that the client's own deadline always passes first.
 
 grpclib rounds a deadline above 10 s down to whole seconds. Talos resets the stream when its deadline passes.
 """
 
-_SHUT = "see whether the way to it is open: platform.talosApi in the stack file"
-_OFF = "check that the machine is powered on and has this address, and that no firewall drops the port"
-_HANGS = "the machine accepts connections but does not answer: check its console, and reboot it if it hangs"
-_STOPPED = "the machine stopped answering on an open connection: check that it is still powered on, and its console"
+_PORT_CLOSED = "check that the gateway port forward is open: see platform.talosApi in the stack file"
+_OFF = "check that the machine is powered on and has this address, and that no firewall blocks the port"
+_HANGS = "the machine accepts connections but does not respond: check its console, and reboot it if it hangs"
+_STOPPED = "the machine stopped responding on an open connection: check its power and its console"
 _ETCD_WAITS = "Talos holds this call while etcd is not running or has no quorum: see `talosctl service etcd`"
-_CLOCKS = "compare the machine's clock with the one here"
-_WRONG_NAME = "see that this is its address, or name the address in machine.certSANs"
-_ANOTHER_CLUSTER = "it is in maintenance mode or belongs to another cluster: look at its console"
-# By OpenSSL's numbers: not yet valid, expired, another name, another address.
-_VERIFY_CURES = {9: _CLOCKS, 10: _CLOCKS, 62: _WRONG_NAME, 64: _WRONG_NAME}
+_CLOCKS = "compare the node's clock with the local clock"
+_WRONG_NAME = "check that this is the node's address, or add the address to machine.certSANs"
+_ANOTHER_CLUSTER = "the node is in maintenance mode or belongs to another cluster: check its console"
+# OpenSSL verification codes: not yet valid, expired, hostname mismatch, IP address mismatch.
+_VERIFY_HINTS = {9: _CLOCKS, 10: _CLOCKS, 62: _WRONG_NAME, 64: _WRONG_NAME}
 
 
 class NoDetails(StatusDetailsCodecBase):
-    """Talos says everything in the message. grpclib's own codec defines google.rpc.Status, as Pulumi's SDK does too."""
+    """Ignore status details, which Talos does not use. grpclib's codec and Pulumi both define google.rpc.Status."""
 
     def encode(self, status: Status, message: str | None, details: object) -> bytes:
-        """Send none."""
+        """Send no details."""
         return b""
 
     def decode(self, status: Status, message: str | None, data: bytes) -> None:
-        """Read none."""
+        """Discard the details."""
 
 
 class _Part(Protocol):
-    """One machine's part of an answer."""
+    """One node's message in a response."""
 
     @property
     def metadata(self) -> Metadata:
-        """Return who answered."""
+        """The node that responded, and its error if the call was proxied."""
 
 
 PartT = TypeVar("PartT", bound=_Part)
 
 
 class Connection:
-    """Makes calls over one channel, each in a task of its own and with a deadline in seconds."""
+    """Makes calls over one channel, each in its own task and with a deadline in seconds."""
 
     def __init__(self, node: str, address: str, port: int, context: ssl.SSLContext, relay_to: str | None) -> None:
-        """Open nothing yet: the channel connects with the first call, and again after it was lost."""
-        host, number = ways.to(address, port)
+        """The channel connects on the first call, and reconnects after a connection is lost."""
+        host, number = address_map.to(address, port)
         self._node = node
-        self._where = ways.written(host, number)
-        self._silent_cure = _SHUT if ways.known(address, port) else None
+        self._endpoint = address_map.written(host, number)
+        self._port_forward_hint = _PORT_CLOSED if address_map.known(address, port) else None
         self._metadata = {"node": relay_to} if relay_to else {}
-        self._closed_cure = (
-            "try again; when it always does, it does not take these credentials"
+        self._closed_hint = (
+            "retry; if this keeps happening, the node does not accept these credentials"
             if context.verify_mode is ssl.CERT_REQUIRED
-            else "it is configured already: use the credentials of its cluster"
+            else "the node is already configured: use its cluster's credentials"
         )
         self.channel = Channel(host, number, ssl=context, status_details_codec=NoDetails())
 
     @property
     def certificate(self) -> bytes | None:
-        """The certificate of the machine, as DER; None while nothing is connected."""
+        """The node's server certificate as DER; None while not connected."""
         protocol = self.channel._protocol
         tls = protocol.connection._transport.get_extra_info("ssl_object") if protocol else None
         return tls.getpeercert(binary_form=True) if tls else None
 
     def close(self) -> None:
-        """End the connection; calls that are under way fail."""
+        """Close the connection. Calls in flight fail."""
         self.channel.close()
 
-    async def call(self, method: ServiceMethod[Request, Answer], requests: Sequence[Request], timeout: float) -> Answer:
-        """Make a call with one answer; raises TalosError."""
+    async def call(
+        self, method: ServiceMethod[Request, Response], requests: Sequence[Request], timeout: float
+    ) -> Response:
+        """Make a call with a single response. Raises TalosError."""
 
-        async def exchange() -> Answer | None:
+        async def exchange() -> Response | None:
             async with method.open(timeout=timeout + _GRACE, metadata=self._metadata) as stream:
                 await _send(stream, requests)
                 return await stream.recv_message()
 
-        return self._some(await self._guarded(exchange, timeout, method.name))
+        return self._require(await self._guarded(exchange, timeout, method.name))
 
     async def upload(
-        self, method: ServiceMethod[Request, Answer], requests: AsyncIterable[Request], timeout: float
-    ) -> Answer:
-        """Make a call with many requests; the deadline is for the whole of it. Raises TalosError."""
+        self, method: ServiceMethod[Request, Response], requests: AsyncIterable[Request], timeout: float
+    ) -> Response:
+        """Make a client-streaming call. The deadline covers the whole call. Raises TalosError."""
 
-        async def exchange() -> Answer | None:
+        async def exchange() -> Response | None:
             async with method.open(timeout=timeout + _GRACE, metadata=self._metadata) as stream:
                 async for request in requests:
                     await stream.send_message(request)
                 await stream.end()
                 return await stream.recv_message()
 
-        return self._some(await self._guarded(exchange, timeout))
+        return self._require(await self._guarded(exchange, timeout))
 
     async def stream(
-        self, method: ServiceMethod[Request, Answer], request: Request, timeout: float
-    ) -> AsyncGenerator[Answer]:
-        """Make a call with many answers; the deadline is for each of them. Raises TalosError."""
+        self, method: ServiceMethod[Request, Response], request: Request, timeout: float
+    ) -> AsyncGenerator[Response]:
+        """Make a server-streaming call. The deadline applies to each response. Raises TalosError."""
         async with method.open(metadata=self._metadata) as stream:
             await self._guarded(lambda: _send(stream, [request]), timeout)
-            while (answer := await self._guarded(stream.recv_message, timeout)) is not None:
-                yield answer
+            while (response := await self._guarded(stream.recv_message, timeout)) is not None:
+                yield response
             await self._guarded(stream.recv_trailing_metadata, timeout)
 
     async def download(
@@ -141,80 +143,82 @@ class Connection:
                 await self._guarded(stream.recv_trailing_metadata, timeout)
                 splitter.finish()
             except (FramingError, DecodeError) as error:
-                raise self.error(Code.INTERNAL, f"its answer cannot be read: {error}") from None
+                raise self.error(Code.INTERNAL, f"cannot decode the response: {error}") from None
 
     def single(self, parts: Sequence[PartT]) -> PartT:
-        """Return the part of the one machine that was asked; raises the TalosError a relaying machine put in it."""
+        """Return the target node's message. Raises the TalosError that a proxying node has put in its metadata."""
         if not parts:
-            raise self.error(Code.INTERNAL, "its answer is empty")
+            raise self.error(Code.INTERNAL, "the response is empty")
         metadata = parts[0].metadata
         if metadata.error:
             raise self.error(_code(metadata.status.code), metadata.error)
         return parts[0]
 
     def error(self, code: Code, message: str, *, cure: str | None = None) -> TalosError:
-        """Return the error for this machine."""
+        """Return a TalosError for this node."""
         return TalosError(self._node, code, message, cure=cure)
 
-    def _some(self, answer: Answer | None) -> Answer:
-        if answer is None:
-            raise self.error(Code.INTERNAL, "it ended the call without an answer")
-        return answer
+    def _require(self, response: Response | None) -> Response:
+        if response is None:
+            raise self.error(Code.INTERNAL, "the call ended without a response")
+        return response
 
     async def _guarded(self, exchange: Callable[[], Awaitable[T]], timeout: float, method: str = "") -> T:
         accepted = self.channel.accepted
-        # In a task of its own: grpclib wakes a waiting call by cancelling the task it runs in, and that would count
-        # as a cancellation of the caller.
+        # Use a separate task: grpclib wakes a waiting call by canceling the task that it runs in, which would look
+        # like a cancellation of the caller.
         task: asyncio.Task[T] = asyncio.create_task(_run(exchange))
         try:
             async with asyncio.timeout(timeout):
                 return await task
         except TimeoutError:
-            silence = self._timed_out(timeout, method, was_accepted=self.channel.accepted > accepted)
-            self.close()  # a machine that was switched off leaves a connection that looks alive
-            raise silence from None
+            timed_out = self._timed_out(timeout, method, was_accepted=self.channel.accepted > accepted)
+            self.close()  # a machine that was powered off leaves a connection that looks alive
+            raise timed_out from None
         except (TalosError, GRPCError, OSError, StreamTerminatedError, ProtocolError, H2Error) as error:
             raise self._translate(error) from None
 
     def _timed_out(self, timeout: float, method: str, *, was_accepted: bool) -> TalosError:
         """Describe a timeout by how far the call got; ``was_accepted`` means that it opened a TCP connection."""
-        connected, within = self.channel.is_connected, f"{self._where} within {timeout:g} s"
+        connected, within = self.channel.is_connected, f"{self._endpoint} within {timeout:g} s"
         if not (connected or was_accepted):
-            return self.error(Code.DEADLINE_EXCEEDED, f"no connection to {within}", cure=self._silent_cure or _OFF)
+            return self.error(
+                Code.DEADLINE_EXCEEDED, f"no connection to {within}", cure=self._port_forward_hint or _OFF
+            )
         if connected and "/Etcd" in method:
             cure = _ETCD_WAITS if was_accepted else f"{_ETCD_WAITS}, and that the machine is still powered on"
-            return self.error(Code.DEADLINE_EXCEEDED, f"no answer from etcd through {within}", cure=cure)
-        cure = self._silent_cure or (_HANGS if was_accepted else _STOPPED)
-        return self.error(Code.DEADLINE_EXCEEDED, f"no answer from {within}", cure=cure)
+            return self.error(Code.DEADLINE_EXCEEDED, f"no response from etcd through {within}", cure=cure)
+        cure = self._port_forward_hint or (_HANGS if was_accepted else _STOPPED)
+        return self.error(Code.DEADLINE_EXCEEDED, f"no response from {within}", cure=cure)
 
     def _translate(self, error: Exception) -> TalosError:
         match error:
             case TalosError():
                 return error
             case GRPCError():
-                return self.error(error.status, error.message or "it said no more")
+                return self.error(error.status, error.message or "no error message")
             case ssl.SSLCertVerificationError():
-                cure = _VERIFY_CURES.get(error.verify_code, _ANOTHER_CLUSTER)
+                cure = _VERIFY_HINTS.get(error.verify_code, _ANOTHER_CLUSTER)
                 return self.error(
-                    Code.UNAUTHENTICATED, f"its certificate is refused: {error.verify_message}", cure=cure
+                    Code.UNAUTHENTICATED, f"certificate verification failed: {error.verify_message}", cure=cure
                 )
             case ssl.SSLError():
                 reason = (error.reason or "handshake failed").lower().replace("_", " ")
-                return self.error(Code.UNAUTHENTICATED, f"TLS with {self._where} failed: {reason}")
+                return self.error(Code.UNAUTHENTICATED, f"TLS with {self._endpoint} failed: {reason}")
             case OSError():
                 reason = (error.strerror or str(error) or type(error).__name__).lower()
                 refused = isinstance(error, ConnectionRefusedError)
-                message = f"no connection to {self._where}: {reason}"
-                return TalosError(self._node, Code.UNAVAILABLE, message, cure=self._silent_cure, refused=refused)
-        message = f"{self._where} closed the connection during the call"
-        return self.error(Code.UNAVAILABLE, message, cure=self._closed_cure)
+                message = f"no connection to {self._endpoint}: {reason}"
+                return TalosError(self._node, Code.UNAVAILABLE, message, cure=self._port_forward_hint, refused=refused)
+        message = f"{self._endpoint} closed the connection during the call"
+        return self.error(Code.UNAVAILABLE, message, cure=self._closed_hint)
 
 
 async def _run(exchange: Callable[[], Awaitable[T]]) -> T:
     return await exchange()
 
 
-async def _send(stream: Stream[Request, Answer], requests: Sequence[Request]) -> None:
+async def _send(stream: Stream[Request, Response], requests: Sequence[Request]) -> None:
     for request in requests[:-1]:
         await stream.send_message(request)
     await stream.send_message(requests[-1], end=True)

@@ -1,4 +1,4 @@
-"""Who may call the machines of a cluster."""
+"""Client credentials for the Talos API."""
 
 import ssl
 from dataclasses import dataclass, field
@@ -11,9 +11,9 @@ from talos_stacks.clients.talos.kubeadm import Access
 
 @dataclass(frozen=True)
 class Credentials:
-    """A talosconfig's identity: the machines' CA (``os``), a client certificate and its key, as PEM.
+    """The contents of a talosconfig as PEM: the Talos (``os``) CA, a client certificate and its key.
 
-    None of it is in the representation. ``kubeadm`` opens the control planes of a cluster that is being taken over.
+    ``repr`` shows none of them. ``kubeadm`` gives access to the kubeadm control planes during a migration.
     """
 
     ca: bytes = field(repr=False)
@@ -22,17 +22,17 @@ class Credentials:
     kubeadm: Access | None = field(default=None, kw_only=True, repr=False)
 
     def context(self) -> ssl.SSLContext:
-        """Return the TLS context of a client with this identity; raises CredentialsError."""
+        """Return the client TLS context. Raises CredentialsError."""
         return self._context
 
     @property
     def access(self) -> Access:
-        """What opens the control planes of a kubeadm cluster; raises CredentialsError where that is not known."""
+        """The credentials for kubeadm control planes. Raises CredentialsError if there are none."""
         if self.kubeadm is None:
-            raise CredentialsError("the CAs of the kubeadm cluster are not at hand")
+            raise CredentialsError("the CAs of the kubeadm cluster are not available")
         return self.kubeadm
 
     @cached_property
     def _context(self) -> ssl.SSLContext:
-        """One for all machines: reading the key again for each would take a fifth of what it costs to ask many."""
+        """Shared by all nodes: loading the key for each would be a fifth of the cost of querying a large cluster."""
         return tls.client_context(self.ca, self.crt, self.key)

@@ -1,4 +1,4 @@
-"""From the API's messages to values."""
+"""Convert the protobuf messages of the Talos API to the types in ``models``."""
 
 import contextlib
 import io
@@ -13,7 +13,7 @@ from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import DecodeError
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from talos_stacks.clients.talos import models as results
+from talos_stacks.clients.talos import models
 from talos_stacks.clients.talos.gen import (
     cosi_pb2,
     kubernetes_pb2,
@@ -24,7 +24,7 @@ from talos_stacks.clients.talos.gen import (
 )
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
 
-_LARGEST_KUBECONFIG = 1 << 20  # bytes
+_MAX_KUBECONFIG = 1 << 20  # bytes
 _LAST_LINES = 3
 _RUNNING = "CONTAINER_RUNNING"
 _IMAGES: Mapping[Component, Callable[[bytes], str]] = {
@@ -35,9 +35,9 @@ _IMAGES: Mapping[Component, Callable[[bytes], str]] = {
 }
 
 
-def version(message: machine_pb2.Version) -> results.Version:
-    """Return a version."""
-    return results.Version(
+def version(message: machine_pb2.Version) -> models.Version:
+    """Convert a Version message."""
+    return models.Version(
         tag=message.version.tag,
         arch=message.version.arch,
         platform=message.platform.name,
@@ -46,13 +46,13 @@ def version(message: machine_pb2.Version) -> results.Version:
     )
 
 
-def version_resource(spec: bytes) -> results.Version | None:
+def version_resource(spec: bytes) -> models.Version | None:
     """Return the version in a Version resource, which has only the tag; None if the bytes hold no tag."""
     try:
         tag = resources_pb2.VersionSpec.FromString(spec).version
     except DecodeError:
         return None
-    return results.Version(tag=tag, arch="", platform="", mode="", rbac=False) if tag else None
+    return models.Version(tag=tag, arch="", platform="", mode="", rbac=False) if tag else None
 
 
 def stored_kubeconfig(spec: bytes) -> str | None:
@@ -63,18 +63,18 @@ def stored_kubeconfig(spec: bytes) -> str | None:
         return None
 
 
-def applied(message: machine_pb2.ApplyConfiguration) -> results.Applied:
-    """Return what became of a configuration; an unknown mode counts as AUTO."""
-    known = {mode.value for mode in results.ApplyMode}
-    mode = results.ApplyMode(message.mode) if message.mode in known else results.ApplyMode.AUTO
-    return results.Applied(mode=mode, details=message.mode_details, warnings=tuple(message.warnings))
+def applied(message: machine_pb2.ApplyConfiguration) -> models.Applied:
+    """Convert the result of ApplyConfiguration. An unknown mode becomes AUTO."""
+    known = {mode.value for mode in models.ApplyMode}
+    mode = models.ApplyMode(message.mode) if message.mode in known else models.ApplyMode.AUTO
+    return models.Applied(mode=mode, details=message.mode_details, warnings=tuple(message.warnings))
 
 
-def service(message: machine_pb2.ServiceInfo) -> results.Service:
-    """Return a service with the last thing said about it."""
+def service(message: machine_pb2.ServiceInfo) -> models.Service:
+    """Convert a ServiceInfo message, keeping its latest status message."""
     events = message.events.events
     starts = [index for index, event in enumerate(events) if event.state == "Starting"]
-    return results.Service(
+    return models.Service(
         id=message.id,
         state=message.state,
         healthy=None if message.health.unknown or not message.HasField("health") else message.health.healthy,
@@ -96,17 +96,17 @@ def _service_message(message: machine_pb2.ServiceInfo) -> str:
     return events[-1].msg.partition(" (last log ")[0]
 
 
-def resource(message: cosi_pb2.Resource) -> results.Resource:
-    """Return a resource. Until its first update, ``updated`` can be older than ``created``."""
+def resource(message: cosi_pb2.Resource) -> models.Resource:
+    """Convert a COSI resource. Until its first update, ``updated`` can be older than ``created``."""
     metadata = message.metadata
     changed = _seconds(metadata.created if metadata.version == "1" else metadata.updated)
-    return results.Resource(metadata.id, metadata.version, changed, message.spec.proto_spec)
+    return models.Resource(metadata.id, metadata.version, changed, message.spec.proto_spec)
 
 
-def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[results.Container, ...]:
+def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[models.Container, ...]:
     """Return the containers of pods, without their sandboxes."""
     return tuple(
-        results.Container(
+        models.Container(
             info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING, info.pid
         )
         for info in messages
@@ -118,7 +118,7 @@ def _seconds(time: Timestamp) -> float:
     return time.seconds + time.nanos / 1e9
 
 
-def cluster_member(spec: bytes) -> results.ClusterMember | None:
+def cluster_member(spec: bytes) -> models.ClusterMember | None:
     """Return a node from the spec of a discovery Member resource, or None if the spec cannot be read."""
     try:
         member = resources_pb2.MemberSpec.FromString(spec)
@@ -126,12 +126,12 @@ def cluster_member(spec: bytes) -> results.ClusterMember | None:
     except (DecodeError, ValueError):
         return None
     is_control_plane = member.machine_type in {resources_pb2.INIT, resources_pb2.CONTROL_PLANE}
-    return results.ClusterMember(member.hostname, addresses, is_control_plane)
+    return models.ClusterMember(member.hostname, addresses, is_control_plane)
 
 
-def etcd_member(message: machine_pb2.EtcdMember) -> results.EtcdMember:
-    """Return a member."""
-    return results.EtcdMember(
+def etcd_member(message: machine_pb2.EtcdMember) -> models.EtcdMember:
+    """Convert an EtcdMember message."""
+    return models.EtcdMember(
         id=message.id,
         hostname=message.hostname,
         peer_urls=tuple(message.peer_urls),
@@ -140,9 +140,9 @@ def etcd_member(message: machine_pb2.EtcdMember) -> results.EtcdMember:
     )
 
 
-def etcd_status(message: machine_pb2.EtcdMemberStatus) -> results.EtcdStatus:
-    """Return a member's status."""
-    return results.EtcdStatus(
+def etcd_status(message: machine_pb2.EtcdMemberStatus) -> models.EtcdStatus:
+    """Convert an EtcdMemberStatus message."""
+    return models.EtcdStatus(
         member_id=message.member_id,
         leader=message.leader,
         raft_index=message.raft_index,
@@ -157,19 +157,19 @@ def etcd_status(message: machine_pb2.EtcdMemberStatus) -> results.EtcdStatus:
     )
 
 
-def etcd_alarms(messages: Iterable[machine_pb2.EtcdMemberAlarm]) -> tuple[results.EtcdAlarm, ...]:
-    """Return the alarms that are raised."""
-    named = {number: name for name, number in machine_pb2.EtcdMemberAlarm.AlarmType.items()}
+def etcd_alarms(messages: Iterable[machine_pb2.EtcdMemberAlarm]) -> tuple[models.EtcdAlarm, ...]:
+    """Return the active alarms."""
+    names = {number: name for name, number in machine_pb2.EtcdMemberAlarm.AlarmType.items()}
     return tuple(
-        results.EtcdAlarm(each.member_id, named.get(each.alarm, str(each.alarm)))
-        for each in messages
-        if each.alarm != machine_pb2.EtcdMemberAlarm.NONE
+        models.EtcdAlarm(alarm.member_id, names.get(alarm.alarm, str(alarm.alarm)))
+        for alarm in messages
+        if alarm.alarm != machine_pb2.EtcdMemberAlarm.NONE
     )
 
 
-def disk(message: storage_pb2.Disk) -> results.Disk:
-    """Return a disk."""
-    return results.Disk(
+def disk(message: storage_pb2.Disk) -> models.Disk:
+    """Convert a Disk message."""
+    return models.Disk(
         device_name=message.device_name,
         size=message.size,
         model=message.model,
@@ -181,22 +181,22 @@ def disk(message: storage_pb2.Disk) -> results.Disk:
     )
 
 
-def machine_status(spec: bytes) -> results.MachineStatus | None:
-    """Return a machine's status, None when the bytes are none; a stage of a newer Talos is UNKNOWN."""
+def machine_status(spec: bytes) -> models.MachineStatus | None:
+    """Decode a MachineStatus spec; None if it is invalid. A stage from a newer Talos becomes UNKNOWN."""
     try:
         message = resources_pb2.MachineStatusSpec.FromString(spec)
     except DecodeError:
         return None
-    known = {stage.value for stage in results.Stage}
-    return results.MachineStatus(
-        stage=results.Stage(message.stage) if message.stage in known else results.Stage.UNKNOWN,
+    known = {stage.value for stage in models.Stage}
+    return models.MachineStatus(
+        stage=models.Stage(message.stage) if message.stage in known else models.Stage.UNKNOWN,
         ready=message.status.ready,
         unmet=tuple((condition.name, condition.reason) for condition in message.status.unmet_conditions),
     )
 
 
 def time_status(spec: bytes) -> bool | None:
-    """Return whether a machine's time is synchronised or not meant to be, None when the bytes say nothing of it."""
+    """Return whether time is synchronized or sync is disabled; None if the spec is invalid."""
     try:
         message = resources_pb2.TimeStatusSpec.FromString(spec)
     except DecodeError:
@@ -205,7 +205,7 @@ def time_status(spec: bytes) -> bool | None:
 
 
 def machine_configuration(spec: bytes) -> str | None:
-    """Return the text of a configuration, None when the bytes hold none."""
+    """Return the YAML in a MachineConfig spec; None if it is empty or invalid."""
     try:
         return resources_pb2.MachineConfigSpec.FromString(spec).yaml_marshalled.decode() or None
     except (DecodeError, UnicodeDecodeError):
@@ -213,12 +213,12 @@ def machine_configuration(spec: bytes) -> str | None:
 
 
 def passes_kernel_arguments(configuration: str) -> bool:
-    """Tell whether a configuration has kernel arguments for the boot loader, which only GRUB takes from there."""
-    if "extraKernelArgs" not in configuration:  # few have any, and reading all of it takes long
+    """Return whether a machine config has extra kernel arguments for the bootloader. Only GRUB uses them."""
+    if "extraKernelArgs" not in configuration:  # the common case, which needs no slow parse
         return False
     try:
-        found = [each for each in yaml.safe_load_all(configuration) if isinstance(each, dict) and "kind" not in each]
-        install = (found[0].get("machine") or {}).get("install") or {} if found else {}
+        documents = [doc for doc in yaml.safe_load_all(configuration) if isinstance(doc, dict) and "kind" not in doc]
+        install = (documents[0].get("machine") or {}).get("install") or {} if documents else {}
     except (yaml.YAMLError, AttributeError):
         return False
     return bool(install.get("extraKernelArgs")) and not install.get("grubUseUKICmdline")
@@ -232,7 +232,7 @@ def kubeconfig(archive: bytes) -> str | None:
     try:
         with tarfile.open(fileobj=io.BytesIO(archive), mode="r|gz") as tar:
             member = tar.next()
-            if member is None or member.name != "kubeconfig" or member.size > _LARGEST_KUBECONFIG:
+            if member is None or member.name != "kubeconfig" or member.size > _MAX_KUBECONFIG:
                 return None
             file = tar.extractfile(member)
             return file.read().decode() if file else None
@@ -249,28 +249,28 @@ def volume_location(spec: bytes) -> str | None:
 
 
 def layers(specs: Iterable[bytes]) -> dict[str, str]:
-    """Return the layers of an image by name, with their versions: its extensions, and ``schematic`` with its id."""
-    found = {}
+    """Return the version of each image layer by name. The layers are the extensions, and ``schematic`` with its ID."""
+    versions = {}
     for spec in specs:
         with contextlib.suppress(DecodeError):
             layer = resources_pb2.ExtensionStatusSpec.FromString(spec)
-            found[layer.metadata.name] = layer.metadata.version
-    return found
+            versions[layer.metadata.name] = layer.metadata.version
+    return versions
 
 
-def installed(progress: Iterable[lifecycle_pb2.LifecycleServiceInstallProgress]) -> results.Installed:
-    """Return how an installer ended."""
-    said, code = [], None
+def installed(progress: Iterable[lifecycle_pb2.LifecycleServiceInstallProgress]) -> models.Installed:
+    """Return the installer's exit code and its last lines of output."""
+    lines, code = [], None
     for part in progress:
         if part.WhichOneof("response") == "exit_code":
             code = part.exit_code
         elif part.message.strip():
-            said.append(part.message.strip())
-    return results.Installed(code, tuple(said[-_LAST_LINES:]))
+            lines.append(part.message.strip())
+    return models.Installed(code, tuple(lines[-_LAST_LINES:]))
 
 
 def component_image(component: Component, spec: bytes) -> str | None:
-    """Return the image of a part of Kubernetes, None when the bytes say none."""
+    """Return the image in the spec of a Kubernetes component; None if it is empty or invalid."""
     try:
         return _IMAGES[component](spec) or None
     except DecodeError:
@@ -278,21 +278,21 @@ def component_image(component: Component, spec: bytes) -> str | None:
 
 
 def manifest(spec: bytes) -> list[dict[str, Any]] | None:
-    """Return the objects of a manifest, None when the bytes are none."""
+    """Return the objects in a Manifest spec; None if it is invalid."""
     try:
         items = resources_pb2.ManifestSpec.FromString(spec).items
     except DecodeError:
         return None
-    return [_whole(MessageToDict(each.object)) for each in items]
+    return [_restore_ints(MessageToDict(item.object)) for item in items]
 
 
-def _whole(value: Any) -> Any:
-    """Return what a Struct holds with its whole numbers as such: it has floats only."""
+def _restore_ints(value: Any) -> Any:
+    """Convert whole floats back to ints, because a protobuf Struct has only floats."""
     match value:
         case dict():
-            return {key: _whole(each) for key, each in value.items()}
+            return {key: _restore_ints(item) for key, item in value.items()}
         case list():
-            return [_whole(each) for each in value]
+            return [_restore_ints(item) for item in value]
         case float() if value.is_integer():
             return int(value)
     return value

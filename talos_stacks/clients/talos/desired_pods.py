@@ -9,8 +9,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from talos_stacks.clients.talos import controllers
-from talos_stacks.clients.talos import decode as answers
+from talos_stacks.clients.talos import controllers, decode
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import SchedulerConfigSpec
@@ -95,7 +94,7 @@ async def _outdated_pod(
             return unmet
     if (pod.versions.get(CONFIG_VERSION), pod.image) == (
         source.version,
-        answers.component_image(component, config.spec),
+        decode.component_image(component, config.spec),
     ):
         return None
     return await controllers.failure(client, _POD_CONTROLLER, source, what) or _not_rendered(client, what)

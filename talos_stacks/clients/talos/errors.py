@@ -1,4 +1,4 @@
-"""What goes wrong between this program and a machine, said without any secret of either."""
+"""Errors of the Talos client, and redaction of secrets in messages from nodes."""
 
 import contextlib
 import re
@@ -6,58 +6,54 @@ from collections.abc import Iterator
 
 from grpclib.const import Status
 
-Code = Status  # gRPC's codes
+Code = Status  # gRPC status codes
 
 SILENT = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
-"""Nothing came back from the machine."""
+"""Codes that mean that the node did not respond."""
 CUT_OFF = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED})
-"""A call that ended so may have been heard, and says nothing of the machine."""
+"""Codes of an interrupted call. The node may or may not have acted on it."""
 
 _PEM = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTALL)
 _BOOTSTRAP_TOKEN = re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b")
 _YAML_SCALAR = re.compile(r"(!!\w+ )`[^`]*`")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
 _DIFF = re.compile(r"^--- a\n.*", re.DOTALL | re.MULTILINE)
-_LONGEST = 600
+_MAX_MESSAGE = 600
 
-_CURES = {
-    Code.UNAVAILABLE: "check on its console that it is on and has this address, and that the port is open from here",
-    Code.DEADLINE_EXCEEDED: "check that the machine is powered on and reachable, and its console",
-    Code.UNAUTHENTICATED: "use the credentials of its cluster; a machine in maintenance mode takes none",
+_DEFAULT_HINTS = {
+    Code.UNAVAILABLE: "check that the machine is powered on and has this address, and that the port is reachable",
+    Code.DEADLINE_EXCEEDED: "check that the machine is powered on and reachable, and check its console",
+    Code.UNAUTHENTICATED: "use the credentials of the node's cluster; a node in maintenance mode accepts none",
     Code.PERMISSION_DENIED: "use credentials with the role os:admin",
-    Code.UNIMPLEMENTED: "the machine runs a Talos version without this call, or is in maintenance mode",
+    Code.UNIMPLEMENTED: "the node's Talos version lacks this call, or the node is in maintenance mode",
 }
 
 
 class TalosError(Exception):
-    """A call to a machine that failed: which machine, the gRPC code, what was said, what to do.
+    """A failed Talos API call: the node, the gRPC code, the message and a hint.
 
-    The text of a machine can quote its configuration, so whatever looks like a key or a token is taken out of it.
+    A node's message can quote its machine config, so anything that looks like a key or a token is redacted.
     """
 
     def __init__(self, node: str, code: Code, message: str, *, cure: str | None = None, refused: bool = False) -> None:
-        """Keep the parts; ``cure`` defaults to what usually helps with the code.
-
-        ``refused`` tells that there was no connection because nothing listens there.
-        """
+        """``cure`` defaults to the usual hint for the code. ``refused`` means that the TCP connection was refused."""
         self.refused = refused
         self.node = node
         self.code = code
         self.message = redact(message)
-        self.cure = _CURES.get(code, "") if cure is None else cure
+        self.cure = _DEFAULT_HINTS.get(code, "") if cure is None else cure
         super().__init__(self.node, self.code, self.message)
 
     def __str__(self) -> str:
-        """One line: node, message, code, cure."""
         line = f"{self.node}: {self.message} ({self.code.name})"
         return f"{line}; {self.cure}" if self.cure else line
 
 
 @contextlib.contextmanager
 def may_be_heard() -> Iterator[None]:
-    """Around a call that takes the machine or its service down: cut off, it may have been heard.
+    """Ignore a lost connection during a call that stops the node or a service, because the call may have succeeded.
 
-    What is seen next decides.
+    The caller must check the node's state afterwards.
     """
     try:
         yield
@@ -67,19 +63,16 @@ def may_be_heard() -> Iterator[None]:
 
 
 class CredentialsError(ValueError):
-    """A certificate or key that cannot be used; says which of them, never what is in it."""
+    """An unusable certificate or key. The message says which one, and never shows its content."""
 
 
-class NotReady(Exception):  # noqa: N818 - it is no error of the program: the machine is not ready
-    """A machine that did not become ready in time.
-
-    ``also`` holds the others that did not either when several were waited for at once.
-    """
+class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a program error
+    """A node that did not meet a condition in time. ``also`` has the other nodes that failed the same wait."""
 
     def __init__(
         self, node: str, waiting_for: str, seen: str, cure: str, *, waited: float = 0, also: "tuple[NotReady, ...]" = ()
     ) -> None:
-        """Keep what was waited for (``waited`` in seconds) and what was last seen."""
+        """``seen`` is the last observation, and ``waited`` is in seconds."""
         self.node = node
         self.waiting_for = waiting_for
         self.seen = redact(seen)
@@ -89,24 +82,24 @@ class NotReady(Exception):  # noqa: N818 - it is no error of the program: the ma
         super().__init__(node, waiting_for, self.seen, cure)
 
     def __str__(self) -> str:
-        """One line for each machine."""
+        """Return one line for each node."""
         line = f"{self.node}: waited {self.waited:.0f} s for {self.waiting_for}; last seen: {self.seen}; {self.cure}"
         return "\n".join([line, *map(str, self.also)])
 
 
 def redact(text: str) -> str:
-    """Remove keys, certificates, tokens and configuration diffs from a machine's text, and cut it to one short line."""
+    """Remove keys, certificates, tokens and config diffs from a node's message, and shorten it to one line."""
     text = _DIFF.sub("[redacted]", text)
     text = _PEM.sub("[redacted]", text)
     text = _BOOTSTRAP_TOKEN.sub("[redacted]", text)
     text = _YAML_SCALAR.sub(r"\1[redacted]", text)
-    text = _ENCODED.sub(lambda found: "[redacted]" if _is_encoded(found.group()) else found.group(), text)
+    text = _ENCODED.sub(lambda match: "[redacted]" if _is_encoded(match.group()) else match.group(), text)
     text = " ".join(text.split())
-    return text if len(text) <= _LONGEST else f"{text[:_LONGEST]} ..."
+    return text if len(text) <= _MAX_MESSAGE else f"{text[:_MAX_MESSAGE]} ..."
 
 
 def _is_encoded(run: str) -> bool:
-    """Tell base64 from paths, names and the hexadecimal digests of images, which people need to read."""
+    """Distinguish base64 from paths, names and hexadecimal image digests, which must stay readable."""
     if re.fullmatch(r"[0-9a-f]+", run):
         return False
     return any(c.isdigit() for c in run) and any(c.isupper() for c in run) and any(c.islower() for c in run)

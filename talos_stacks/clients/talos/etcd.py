@@ -1,4 +1,4 @@
-"""What control planes say of etcd: whether there is one at all, and who its members are."""
+"""Query the control planes about etcd: whether it has been bootstrapped, and who its members are."""
 
 import asyncio
 from collections.abc import Sequence
@@ -17,39 +17,38 @@ from talos_stacks.clients.talos.pool import Fleet, Machine, has_talos, leaves
 from talos_stacks.clients.talos.quorum import Decision, Step
 
 DATA = "/var/lib/etcd/member/snap/db"
-WAITS_FOR_QUORUM = "its etcd fails its health check and serves no clients, as after a start without quorum"
+WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"
 
 
 @dataclass(frozen=True)
 class Existence:
-    """Whether a cluster has an etcd: ``where`` it is, or who did not say; neither means that there is surely none."""
+    """Whether etcd exists. ``where`` is a node that has it, and ``unknown`` lists the nodes with an unknown state."""
 
     where: Machine | None = None
     unknown: tuple[NotReady, ...] = ()
 
     @property
     def yes(self) -> bool | None:
-        """Return the answer, None for unknown."""
+        """True if etcd exists, False if it certainly does not, and None if that is unknown."""
         return True if self.where else None if self.unknown else False
 
 
-async def existence(planes: Sequence[Machine], credentials: Credentials, *, patience: Patience) -> Existence:
-    """Look until a control plane has etcd, or all say that they never had, or the time is up.
+async def existence(control_planes: Sequence[Machine], credentials: Credentials, *, patience: Patience) -> Existence:
+    """Poll until one control plane has etcd, all are known to have none, or the timeout expires.
 
-    A machine in maintenance mode has none, and neither has one that waits for its bootstrap or for a member to let it
-    join, or has given up waiting, with no data. One that refuses, does not answer, answers with something else or is
-    still booting says nothing.
+    A node has no etcd if it is in maintenance mode, or if it has no etcd data and is waiting, or has given up waiting,
+    to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is booting is unknown.
     """
     async with patience.fleet(credentials) as fleet:
-        pending = {asyncio.create_task(_look_for_etcd(fleet, plane, patience)): plane for plane in planes}
+        pending = {asyncio.create_task(_detect_etcd(fleet, node, patience)): node for node in control_planes}
         try:
             unknown: list[NotReady] = []
             for done in asyncio.as_completed(pending):
-                answer = await done
-                if isinstance(answer, NotReady):
-                    unknown.append(answer)
-                elif answer:
-                    return Existence(where=answer)
+                result = await done
+                if isinstance(result, NotReady):
+                    unknown.append(result)
+                elif result:
+                    return Existence(where=result)
             return Existence(unknown=tuple(unknown))
         finally:
             for task in pending:
@@ -57,61 +56,60 @@ async def existence(planes: Sequence[Machine], credentials: Credentials, *, pati
             await asyncio.gather(*pending, return_exceptions=True)
 
 
-async def _look_for_etcd(fleet: Fleet, plane: Machine, patience: Patience) -> Machine | NotReady | None:
-    """Return the machine if it has etcd, None if it has not, what was seen last if it does not say."""
-    found = False
+async def _detect_etcd(fleet: Fleet, node: Machine, patience: Patience) -> Machine | NotReady | None:
+    """Return the node if it has etcd, None if it has none, and the NotReady error if its state is unknown."""
+    has_etcd = False
 
-    async def look(fleet: Fleet, plane: Machine) -> Unmet | None:
-        nonlocal found
-        if await in_maintenance(fleet, plane):
+    async def probe(fleet: Fleet, node: Machine) -> Unmet | None:
+        nonlocal has_etcd
+        if await in_maintenance(fleet, node):
             return None
-        client = await fleet.client(plane)
+        client = await fleet.client(node)
         etcd = (await client.services()).get("etcd")
-        found = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
-        if found or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
+        has_etcd = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
+        if has_etcd or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
             return None
-        seen = f"its etcd is {etcd.state}: {etcd.message}" if etcd else "it has no etcd service yet"
-        return Unmet(seen, f"`talosctl -n {plane.address} service etcd` says what it waits for")
+        state = f"etcd is {etcd.state}: {etcd.message}" if etcd else "the node has no etcd service yet"
+        return Unmet(state, f"see `talosctl -n {node.address} service etcd`")
 
-    condition = Condition("it to say whether it has etcd, because a second bootstrap could split the cluster", look)
+    condition = Condition("the node to report its etcd state, since a second bootstrap could split the cluster", probe)
     try:
-        await until_met(plane, lambda: condition.unmet(fleet, plane), patience)
+        await until_met(node, lambda: condition.unmet(fleet, node), patience)
     except NotReady as error:
         return error
-    return plane if found else None
+    return node if has_etcd else None
 
 
-def reachable(fleet: Fleet, planes: Sequence[Machine]) -> list[Machine]:
+def reachable(fleet: Fleet, control_planes: Sequence[Machine]) -> list[Machine]:
     """Return the control planes that the client pool has credentials for."""
-    return [plane for plane in planes if has_talos(plane) or fleet.opens_kubeadm]
+    return [node for node in control_planes if has_talos(node) or fleet.opens_kubeadm]
 
 
-async def views(fleet: Fleet, planes: Sequence[Machine]) -> list[View]:
-    """Ask every control plane of the stack file, and every member that is none of them.
+async def views(fleet: Fleet, control_planes: Sequence[Machine]) -> list[View]:
+    """Query every control plane in the stack file, and every etcd member that is not one of them.
 
-    A control plane that leaves counts for as long as it is a member: then it has gone, as it was to. Where those of
-    kubeadm's cannot be asked any more, all of them have.
+    A control plane that is being removed is included only while it is still a member. Without kubeadm credentials,
+    all kubeadm control planes are assumed to be gone.
     """
-    planes = reachable(fleet, planes)
-    found = list(await asyncio.gather(*(_view(fleet, plane) for plane in planes)))
-    if seats := Etcd.of(found).seats:
-        members = [seat.view for seat in seats]
-        found = [view for view, plane in zip(found, planes, strict=True) if view in members or not leaves(plane)]
-    strangers = [_Stranger.of(seat.member) for seat in Etcd.of(found).strangers]
-    asked = await asyncio.gather(*(_view(fleet, stranger) for stranger in strangers))
-    return found + [replace(view, in_file=False) for view in asked]
+    nodes = reachable(fleet, control_planes)
+    known = list(await asyncio.gather(*(_view(fleet, node) for node in nodes)))
+    if member_views := [member.view for member in Etcd.of(known).seats]:
+        known = [view for view, node in zip(known, nodes, strict=True) if view in member_views or not leaves(node)]
+    unknown = [_UnknownMember.of(state.member) for state in Etcd.of(known).strangers]
+    unknown_views = await asyncio.gather(*(_view(fleet, member) for member in unknown))
+    return known + [replace(view, in_file=False) for view in unknown_views]
 
 
 async def _view(fleet: Fleet, machine: Machine) -> View:
     view = View(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
-    logs = f"`talosctl -n {machine.address} logs etcd` says why"
+    logs = f"see `talosctl -n {machine.address} logs etcd`"
     try:
         client = await fleet.client(machine)
         service = (await client.services()).get("etcd")
         if service is None or service.state != "Running":
-            said = f"etcd is {service.state}: {service.message}" if service else "it runs no etcd"
-            cure = f"`talosctl -n {machine.address} service etcd` says why"
-            return replace(view, up=False, said=said, cure=cure)
+            problem = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service"
+            cure = f"see `talosctl -n {machine.address} service etcd`"
+            return replace(view, up=False, said=problem, cure=cure)
         status = await running_status(client, service)
         if status is None:
             return replace(view, leaderless=True, said=WAITS_FOR_QUORUM, cure=logs)
@@ -120,15 +118,16 @@ async def _view(fleet: Fleet, machine: Machine) -> View:
         # Talos lists the members only on a voter that has a leader. kubeadm's etcd is queried directly.
         if not status.is_learner and (status.leader or not view.has_talos):
             view = replace(view, members=await client.etcd_members(local=True))
-        goes_down = view.has_talos and (await client.machine_status()).stage.ends
+        is_stopping = view.has_talos and (await client.machine_status()).stage.ends
     except TalosError as error:
         timed_out = view.has_talos and error.code is Code.DEADLINE_EXCEEDED  # a second call would time out too
         if not timed_out and await in_maintenance(fleet, machine):
-            return replace(view, up=False, said="it is in maintenance mode", answers=False)
+            return replace(view, up=False, said="the node is in maintenance mode", answers=False)
         return replace(view, said=error.message, cure=error.cure, answers=error.code not in SILENT)
-    if goes_down:  # its etcd is healthy for as long as pods stop, and nothing calls it back
-        return replace(view, said="it is on its way down", cure="wait until it is back; if it hangs, cut its power")
-    if problem := member_problem(status) or ("" if service.up else "its etcd is not healthy"):
+    if is_stopping:  # etcd stays healthy while the pods stop, but the shutdown cannot be canceled
+        cure = "wait until the node is back; power-cycle it if it hangs"
+        return replace(view, said="the node is rebooting or shutting down", cure=cure)
+    if problem := member_problem(status) or ("" if service.up else "etcd is not healthy"):
         return replace(view, said=problem, cure=logs)
     return replace(view, up=True)
 
@@ -143,15 +142,15 @@ async def running_status(client: Client, service: Service) -> EtcdStatus | None:
     except TalosError as error:
         if error.code is not Code.DEADLINE_EXCEEDED or service.healthy is not False:
             raise
-    await client.services()  # raises if it is the machine that has stopped answering
+    await client.services()  # raises if the whole node has stopped responding
     return None
 
 
 def member_problem(status: EtcdStatus) -> str:
     """Return why a running member does not serve requests, or an empty string if it does."""
     if status.is_learner:
-        return "its etcd member is a learner"
-    return "" if status.leader else "its etcd knows of no leader"
+        return "the etcd member is a learner"
+    return "" if status.leader else "etcd has no leader"
 
 
 def failed_before_start(service: Service) -> bool:
@@ -163,44 +162,44 @@ def failed_before_start(service: Service) -> bool:
 
 
 @dataclass(frozen=True)
-class _Stranger:
-    """A member that is no control plane of the stack file, at the address that the members know it by."""
+class _UnknownMember:
+    """An etcd member that is not a control plane in the stack file, at its peer address."""
 
     name: str
     address: str
 
     @classmethod
-    def of(cls, member: EtcdMember) -> "_Stranger":
-        """Take the first address."""
+    def of(cls, member: EtcdMember) -> "_UnknownMember":
+        """Use the member's first peer URL."""
         address = next((str(urlsplit(url).hostname) for url in member.peer_urls), "an unknown address")
-        return cls(f"{member.hostname or 'a member without a name'} at {address}", address)
+        return cls(f"{member.hostname or 'an unnamed member'} at {address}", address)
 
 
 async def wait_until_it_may(
     step: Step,
     machine: Machine,
-    planes: Sequence[Machine],
+    control_planes: Sequence[Machine],
     credentials: Credentials,
     *,
     patience: Patience,
     accept_loss: bool,
 ) -> Decision:
-    """Wait until the arithmetic allows a step of a control plane. Raises NotReady with it, at once where it must.
+    """Wait until the quorum check lets a control plane reboot or leave. Raises NotReady, at once if waiting is useless.
 
-    ``accept_loss`` is the stack's `rollout.acceptQuorumLoss`. A member that is down while others are too may be about
-    to come up, so it has half the time for that.
+    ``accept_loss`` is the stack's `rollout.acceptQuorumLoss`. If this member and others are down, it may be about to
+    come up, so it gets half of the timeout to do so.
     """
-    began = asyncio.get_running_loop().time()
+    start = asyncio.get_running_loop().time()
 
-    async def look() -> Decision | Unmet:
-        decision = quorum.may(step, machine.name, await views(fleet, planes), accept_loss=accept_loss)
-        early = asyncio.get_running_loop().time() - began < patience.timeout / 2
+    async def probe() -> Decision | Unmet:
+        decision = quorum.may(step, machine.name, await views(fleet, control_planes), accept_loss=accept_loss)
+        early = asyncio.get_running_loop().time() - start < patience.timeout / 2
         if decision.yes and not (decision.while_down and early):
             return decision
-        waiting_for = f"a majority of etcd that lets it {step.value}"
+        waiting_for = f"etcd quorum to allow the node to {step.value}"
         if decision.lasting:
             raise NotReady(label(machine), waiting_for, decision.words, decision.cure)
         return Unmet(decision.words, decision.cure, waiting_for)
 
     async with patience.fleet(credentials) as fleet:
-        return await until_met(machine, look, patience)
+        return await until_met(machine, probe, patience)

@@ -1,4 +1,4 @@
-"""Looking after etcd: how its members are, and giving back the space that deleted values took."""
+"""etcd maintenance: member status, alarms and defragmentation."""
 
 import contextlib
 from collections.abc import Mapping, Sequence
@@ -17,10 +17,7 @@ from talos_stacks.clients.talos.quorum import Step
 
 @dataclass(frozen=True)
 class Upkeep:
-    """The members, what each says of itself by the name of its machine, and the alarms that are raised.
-
-    ``alarms`` is None where no member says which those are.
-    """
+    """The etcd members, each member's status by node name, and the active alarms (None if no member reports them)."""
 
     etcd: Etcd
     statuses: Mapping[str, EtcdStatus]
@@ -30,11 +27,11 @@ class Upkeep:
         """Return the alarms of one member."""
         return [alarm.kind for alarm in self.alarms or () if alarm.member_id == member]
 
-    def role_of(self, seat: Seat) -> str:
-        """Return what a member is: leader, voter or learner."""
-        if seat.member.is_learner:
+    def role_of(self, state: Seat) -> str:
+        """Return leader, voter or learner."""
+        if state.member.is_learner:
             return "learner"
-        return "leader" if seat.member.id == self.leader else "voter"
+        return "leader" if state.member.id == self.leader else "voter"
 
     def role_on(self, name: str) -> str | None:
         """Return the role that the member on a control plane reports for itself, or None if it does not answer."""
@@ -45,15 +42,15 @@ class Upkeep:
 
     @property
     def leader(self) -> int:
-        """Return the id of the leader, 0 where nobody knows one."""
+        """The leader's member ID, or 0 if no member reports a leader."""
         return next((status.leader for status in self.statuses.values() if status.leader), 0)
 
 
-async def look(fleet: Fleet, planes: Sequence[Machine]) -> Upkeep:
-    """Ask every control plane; one that does not answer is unknown."""
-    found = Etcd.of(await etcd.views(fleet, planes))
-    statuses = {view.name: view.status for view in found.views if view.status}
-    return Upkeep(found, statuses, await _alarms(fleet, [view for view in found.views if view.has_talos]))
+async def look(fleet: Fleet, control_planes: Sequence[Machine]) -> Upkeep:
+    """Query every control plane. The state of one that does not respond is unknown."""
+    cluster = Etcd.of(await etcd.views(fleet, control_planes))
+    statuses = {view.name: view.status for view in cluster.views if view.status}
+    return Upkeep(cluster, statuses, await _alarms(fleet, [view for view in cluster.views if view.has_talos]))
 
 
 async def _alarms(fleet: Fleet, views: Sequence[View]) -> tuple[EtcdAlarm, ...] | None:
@@ -67,25 +64,25 @@ async def _alarms(fleet: Fleet, views: Sequence[View]) -> tuple[EtcdAlarm, ...] 
 
 async def defragment(
     machine: Machine,
-    planes: Sequence[Machine],
+    control_planes: Sequence[Machine],
     credentials: Credentials,
     *,
     patience: Patience,
     accept_loss: bool,
 ) -> tuple[int, int]:
-    """Defragment the member of one control plane; return how many bytes its database had, and has.
+    """Defragment one etcd member, and return its database size in bytes before and after.
 
-    It answers nobody meanwhile, so the quorum must be able to spare it; the call ends when it is well again. Raises
-    NotReady and TalosError.
+    The member serves no requests meanwhile, so the quorum check must pass first. Returns once the member is healthy
+    again. Raises NotReady and TalosError.
     """
     await etcd.wait_until_it_may(
-        Step.GOES_DOWN, machine, planes, credentials, patience=patience, accept_loss=accept_loss
+        Step.GOES_DOWN, machine, control_planes, credentials, patience=patience, accept_loss=accept_loss
     )
     async with patience.fleet(credentials) as fleet:
         client = await fleet.client(machine)
         before = (await client.etcd_status()).db_size
         await client.etcd_defragment(timeout=patience.timeout)
-    peers = [plane for plane in planes if plane.name != machine.name]
+    peers = [node for node in control_planes if node.name != machine.name]
     await wait([(machine, [ETCD, votes(peers)])], credentials, patience=patience)
     async with patience.fleet(credentials) as fleet:
         return before, (await (await fleet.client(machine)).etcd_status()).db_size

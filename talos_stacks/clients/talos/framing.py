@@ -27,7 +27,6 @@ class FrameMerger:
     """Merge consecutive DATA frames of one stream. Order, content and flow control accounting stay the same."""
 
     def __init__(self) -> None:
-        """Start at a frame boundary."""
         self._rest = b""
 
     def feed(self, data: bytes) -> bytes:
@@ -61,7 +60,6 @@ class MessageSplitter:
     """Split the body of a gRPC stream into serialized messages."""
 
     def __init__(self) -> None:
-        """Start at a message boundary."""
         self._rest = b""
 
     def feed(self, data: bytes) -> list[bytes]:

@@ -1,86 +1,106 @@
-"""One call of an HTTPS API at a machine's own address, with nothing between."""
+"""Direct HTTPS requests to a node, and certificate probes. Proxies from the environment are never used."""
 
 import asyncio
 import contextlib
-import http.client
-import io
 import ssl
 from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING
 
-from talos_stacks.clients.talos import address_map as ways
-from talos_stacks.clients.talos import tls
+from talos_stacks.clients.talos import address_map, tls
 
-_LARGEST_ANSWER = 1 << 22  # bytes
-_LONGEST_LINE = 1 << 20  # bytes
+if TYPE_CHECKING:
+    import httpx
+
+_MAX_BODY = 1 << 22  # bytes
 
 
 @dataclass(frozen=True)
-class Answer:
-    """What came back."""
+class Response:
+    """A complete HTTP response."""
 
     status: int
     body: bytes
 
 
 async def ask(
-    address: str, port: int, context: ssl.SSLContext, path: str, *, method: str = "GET", body: bytes = b""
-) -> Answer:
-    """Make a call; raises OSError, ssl.SSLError, and ValueError for what is not HTTP."""
-    async with asking(address, port, context, path, method=method, body=body) as reader:
-        received = b""
-        while len(received) < _LARGEST_ANSWER and (chunk := await reader.read(_LARGEST_ANSWER)):
-            received += chunk
-    response = http.client.HTTPResponse(_Received(received), method=method)  # type: ignore[arg-type]  # reads of it only
-    try:
-        response.begin()
-        return Answer(response.status, response.read())
-    except http.client.HTTPException:
-        raise ValueError("no HTTP") from None
-
-
-async def certificate(address: str, port: int, *, within: float = 3.0) -> bytes | None:
-    """Return the certificate that is shown at an address, as DER, whoever signed it; None without an answer."""
-    try:
-        async with asyncio.timeout(within):
-            _, writer = await asyncio.open_connection(*ways.to(address, port), ssl=tls.insecure_context())
-    except (OSError, TimeoutError):
-        return None
-    shown: bytes | None = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
-    writer.close()
-    return shown
-
-
-async def certificates(servers: Iterable[str]) -> dict[str, str]:
-    """Return the certificates, in PEM form, that are shown at each ``host:port`` that answers, whoever signed them."""
-    asked = [each for each in servers if each]
-    pairs = ((host.strip("[]"), int(port)) for host, _, port in (each.rpartition(":") for each in asked))
-    found = await asyncio.gather(*(certificate(*pair) for pair in pairs))
-    return {each: ssl.DER_cert_to_PEM_cert(der) for each, der in zip(asked, found, strict=True) if der}
+    address: str,
+    port: int,
+    context: ssl.SSLContext,
+    path: str,
+    *,
+    method: str = "GET",
+    body: bytes = b"",
+    timeout: float = 10.0,
+) -> Response:
+    """Send a request and read the whole response within ``timeout`` seconds. Raises the same errors as `stream`."""
+    async with (
+        asyncio.timeout(timeout),
+        stream(address, port, context, path, method=method, body=body, timeout=timeout) as response,
+    ):
+        content = b""
+        async for chunk in response.aiter_bytes():
+            content += chunk
+            if len(content) > _MAX_BODY:
+                raise ValueError("the response is too large")
+        return Response(response.status_code, content)
 
 
 @contextlib.asynccontextmanager
-async def asking(
-    address: str, port: int, context: ssl.SSLContext, path: str, *, method: str, body: bytes
-) -> AsyncIterator[asyncio.StreamReader]:
-    """Send a call and lend what answers it, as it comes. In HTTP/1.0 the answer has no parts, and ends with its end."""
-    reader, writer = await asyncio.open_connection(*ways.to(address, port), ssl=context, limit=_LONGEST_LINE)
+async def stream(
+    address: str, port: int, context: ssl.SSLContext, path: str, *, method: str, body: bytes, timeout: float
+) -> "AsyncIterator[httpx.Response]":
+    """Send a request on a new connection and yield the unread response. ``timeout`` is in seconds, for each read.
+
+    Raises TimeoutError, ssl.SSLError, OSError, or ValueError if the server does not speak valid HTTP.
+    """
+    import httpx  # takes 60 ms, and a preview makes no request
+
+    request = httpx.Request(
+        method,
+        address_map.url(address, port) + path,
+        headers={"Host": address_map.written(address, port), "Connection": "close"},
+        content=body,
+        extensions={"timeout": httpx.Timeout(timeout).as_dict()},
+    )
     try:
-        host = ways.written(address, port)
-        head = f"{method} {path} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n\r\n"
-        writer.write(head.encode() + body)
-        await writer.drain()
-        yield reader
-    finally:
-        writer.close()
+        # Unlike a client, a bare transport ignores proxy variables and requests no compression.
+        async with (
+            httpx.AsyncHTTPTransport(verify=context) as transport,
+            contextlib.aclosing(await transport.handle_async_request(request)) as response,
+        ):
+            yield response
+    except httpx.TimeoutException:
+        raise TimeoutError from None
+    except httpx.NetworkError as error:
+        raise _socket_error(error) from None
+    except httpx.HTTPError:
+        raise ValueError("invalid HTTP response") from None
 
 
-class _Received:
-    """What http.client takes for a socket."""
+def _socket_error(error: Exception) -> OSError:
+    """Unwrap the socket or TLS error. httpx chains httpcore's error, which has the original as its argument."""
+    cause = next(iter(error.__cause__.args), None) if error.__cause__ else None
+    while isinstance(cause, Exception) and isinstance(cause.__cause__, OSError):
+        cause = cause.__cause__
+    return cause if isinstance(cause, OSError) else ConnectionResetError()
 
-    def __init__(self, received: bytes) -> None:
-        self._received = received
 
-    def makefile(self, *_: Any) -> io.BytesIO:
-        return io.BytesIO(self._received)
+async def certificate(address: str, port: int, *, within: float = 3.0) -> bytes | None:
+    """Return a server's certificate as DER, without verifying it; None if the server is unreachable."""
+    try:
+        async with asyncio.timeout(within):
+            _, writer = await asyncio.open_connection(*address_map.to(address, port), ssl=tls.insecure_context())
+    except (OSError, TimeoutError):
+        return None
+    der: bytes | None = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
+    writer.close()
+    return der
+
+
+async def certificates(servers: Iterable[str]) -> dict[str, str]:
+    """Return the unverified PEM certificate of each reachable ``host:port``."""
+    endpoints = [server for server in servers if server]
+    pairs = ((host.strip("[]"), int(port)) for host, _, port in (server.rpartition(":") for server in endpoints))
+    results = await asyncio.gather(*(certificate(*pair) for pair in pairs))
+    return {server: ssl.DER_cert_to_PEM_cert(der) for server, der in zip(endpoints, results, strict=True) if der}

@@ -1,4 +1,4 @@
-"""Control planes that kubeadm set up: they have no Talos, and are known by the CAs of the cluster."""
+"""Credentials for kubeadm control planes, which have no Talos API: client certificates signed by the cluster's CAs."""
 
 import datetime
 import ssl
@@ -21,25 +21,25 @@ from talos_stacks.clients.talos.errors import CredentialsError
 
 _NAME = "talos-stacks"
 _ADMINISTRATORS = "system:masters"
-_CLOCKS_DIFFER = datetime.timedelta(minutes=10)
-_LIVES = datetime.timedelta(hours=12)
-"""Longer than a run; it is in this process's memory alone."""
+_CLOCK_SKEW = datetime.timedelta(minutes=10)
+_LIFETIME = datetime.timedelta(hours=12)
+"""Longer than any update. The certificate exists only in this process's memory."""
 
 
 @dataclass(frozen=True)
 class Authority:
-    """A CA with its key, as PEM. None of it is in the representation."""
+    """A CA certificate and its key, as PEM. ``repr`` shows neither."""
 
     crt: bytes = field(repr=False)
     key: bytes = field(repr=False)
 
     def client(self, organization: str = "") -> ssl.SSLContext:
-        """Return the TLS context of a client with a certificate that is made for it; raises CredentialsError."""
+        """Issue a client certificate and return a TLS context with it. Raises CredentialsError."""
         key = ec.generate_private_key(ec.SECP256R1())
-        text = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-        return tls.client_context(self.crt, self._issued(key, organization), text, alpn=("http/1.1",))
+        key_pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        return tls.client_context(self.crt, self._issue(key, organization), key_pem, alpn=("http/1.1",))
 
-    def _issued(self, key: ec.EllipticCurvePrivateKey, organization: str) -> bytes:
+    def _issue(self, key: ec.EllipticCurvePrivateKey, organization: str) -> bytes:
         names = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, _NAME))
         now = datetime.datetime.now(datetime.UTC)
         try:
@@ -54,8 +54,8 @@ class Authority:
             .issuer_name(issuer.subject)
             .public_key(key.public_key())
             .serial_number(x509.random_serial_number())
-            .not_valid_before(now - _CLOCKS_DIFFER)
-            .not_valid_after(now + _LIVES)
+            .not_valid_before(now - _CLOCK_SKEW)
+            .not_valid_after(now + _LIFETIME)
             .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False)
             .sign(signer, SHA256())  # type: ignore[arg-type]  # kubeadm's are RSA or ECDSA
         )
@@ -64,9 +64,9 @@ class Authority:
 
 @dataclass(frozen=True)
 class Access:
-    """What opens the control planes of a kubeadm cluster: the CAs of etcd and of Kubernetes.
+    """The etcd and Kubernetes CAs of a kubeadm cluster.
 
-    ``token`` is the id of the bootstrap token with which Talos's machines join, where that is known.
+    ``token`` is the ID of the bootstrap token that Talos nodes join with, if it is known.
     """
 
     etcd: Authority
@@ -77,15 +77,15 @@ class Access:
     def of(
         cls, etcd_crt: bytes, etcd_key: bytes, kubernetes_crt: bytes, kubernetes_key: bytes, *, token: str = ""
     ) -> "Access":
-        """Take the CAs as PEM."""
+        """Build it from PEM certificates and keys."""
         return cls(Authority(etcd_crt, etcd_key), Authority(kubernetes_crt, kubernetes_key), token)
 
     @cached_property
     def etcd_client(self) -> ssl.SSLContext:
-        """Who may ask etcd for everything; raises CredentialsError."""
+        """A TLS context with full access to etcd. Raises CredentialsError."""
         return self.etcd.client()
 
     @cached_property
     def administrator(self) -> ssl.SSLContext:
-        """An administrator of Kubernetes, whose rights need no binding; raises CredentialsError."""
+        """A TLS context in the group system:masters, which needs no role binding. Raises CredentialsError."""
         return self.kubernetes.client(_ADMINISTRATORS)

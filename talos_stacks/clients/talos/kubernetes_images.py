@@ -1,4 +1,4 @@
-"""The parts of Kubernetes in a machine configuration: which image each has, and which arguments."""
+"""Read and change the images and arguments of the Kubernetes components in a machine config."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -11,9 +11,10 @@ _ADMISSION = "enable-admission-plugins"
 
 @dataclass(frozen=True)
 class Component:
-    """A part of Kubernetes that Talos runs: where a configuration has its image, in either form.
+    """A Kubernetes component that Talos runs.
 
-    ``resource`` is the type of the machine's resource that says what runs, ``namespace`` the resource's.
+    Its settings are at ``path`` in the v1alpha1 document, or in a separate document of the kind ``document``.
+    ``resource`` and ``namespace`` identify the Talos resource that holds its effective spec.
     """
 
     name: str
@@ -41,31 +42,28 @@ KUBELET = Component(
 )
 STATIC_PODS = (API_SERVER, CONTROLLER_MANAGER, SCHEDULER)
 CONTROL_PLANE = (*STATIC_PODS, PROXY)
-"""What only control planes run, in the order in which a new version comes to it."""
+"""The components that are configured on control planes only, in upgrade order."""
 COMPONENTS = (*CONTROL_PLANE, KUBELET)
 
 
 def images(configuration: str) -> dict[str, str]:
-    """Return the image of each component by its name, as far as a configuration names one."""
+    """Return the images that a machine config sets, by component name."""
     documents = documents_in(configuration)
-    found = {each.name: _image(documents, each) for each in COMPONENTS}
-    return {name: node.value for name, node in found.items() if node}
+    nodes = {component.name: _image(documents, component) for component in COMPONENTS}
+    return {name: node.value for name, node in nodes.items() if node}
 
 
 def with_image(configuration: str, component: Component, image: str) -> str:
-    """Return a configuration with another image of one component, and every other letter as it is.
-
-    Raises ValueError where it names none.
-    """
+    """Replace one component's image and leave the rest of the text unchanged. Raises ValueError if it has no image."""
     node = _image(documents_in(configuration), component)
     if node is None:
-        raise ValueError(f"its configuration names no image of {component.name}")
+        raise ValueError(f"the machine config sets no image for {component.name}")
     return configuration[: node.start_mark.index] + image + configuration[node.end_mark.index :]
 
 
 @dataclass(frozen=True)
 class Argument:
-    """A flag, a feature gate or an admission plugin that a configuration gives a component, and where."""
+    """A flag, feature gate or admission plugin that a machine config sets. ``place`` is its path in the config."""
 
     component: str
     kind: str
@@ -74,7 +72,7 @@ class Argument:
 
 
 def arguments(configuration: str) -> Iterator[Argument]:
-    """Yield what a configuration gives the components beyond what Talos does."""
+    """Yield the extra arguments that a machine config passes to the components."""
     for document in yaml.safe_load_all(configuration):
         for component in COMPONENTS if isinstance(document, dict) else ():
             yield from _arguments(document, component)
@@ -86,30 +84,30 @@ def tag(image: str) -> str:
 
 
 def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Argument]:
-    place = "" if document.get("kind") else ".".join(component.path) + "."
-    of: Any = document
+    prefix = "" if document.get("kind") else ".".join(component.path) + "."
+    section: Any = document
     if document.get("kind") not in (None, component.document):
         return
-    for step in () if document.get("kind") else component.path:
-        of = of.get(step) if isinstance(of, dict) else None
-    if not isinstance(of, dict):
+    for key in () if document.get("kind") else component.path:
+        section = section.get(key) if isinstance(section, dict) else None
+    if not isinstance(section, dict):
         return
-    for flag, value in (of.get("extraArgs") or {}).items():
-        where = f"{place}extraArgs.{flag}"
-        yield Argument(component.name, "flag", flag, where)
+    for flag, value in (section.get("extraArgs") or {}).items():
+        path = f"{prefix}extraArgs.{flag}"
+        yield Argument(component.name, "flag", flag, path)
         values = ",".join(map(str, value)) if isinstance(value, list) else str(value)
         for name in filter(None, values.split(",")):
             if flag == "feature-gates":
-                yield Argument(component.name, "feature gate", name.partition("=")[0].strip(), where)
+                yield Argument(component.name, "feature gate", name.partition("=")[0].strip(), path)
             elif flag == _ADMISSION:
-                yield Argument(component.name, "admission plugin", name.strip(), where)
+                yield Argument(component.name, "admission plugin", name.strip(), path)
     key = "config" if document.get("kind") else "extraConfig"
-    for gate in (of.get(key) or {}).get("featureGates") or ():
-        yield Argument(component.name, "feature gate", gate, f"{place}{key}.featureGates.{gate}")
+    for gate in (section.get(key) or {}).get("featureGates") or ():
+        yield Argument(component.name, "feature gate", gate, f"{prefix}{key}.featureGates.{gate}")
 
 
 def documents_in(configuration: str) -> list[yaml.MappingNode]:
-    """Return the documents of a configuration as nodes, which know where they stand and how they are written."""
+    """Parse a machine config into YAML nodes, which keep their position and style."""
     composed = yaml.compose_all(configuration, Loader=yaml.SafeLoader)
     return [node for node in composed if isinstance(node, yaml.MappingNode)]
 
@@ -118,16 +116,16 @@ def _image(documents: list[yaml.MappingNode], component: Component) -> yaml.Scal
     for document in documents:
         kind = entry(document, "kind")
         if kind is None:
-            of: yaml.Node | None = entry(entry(document, component.path[0]), component.path[1])
+            section: yaml.Node | None = entry(entry(document, component.path[0]), component.path[1])
         else:
-            of = document if kind.value == component.document else None
-        image = entry(of, "image")
+            section = document if kind.value == component.document else None
+        image = entry(section, "image")
         if isinstance(image, yaml.ScalarNode) and image.value:
             return image
     return None
 
 
 def entry(node: yaml.Node | None, key: str) -> Any:
-    """Return the node of a key of a map."""
+    """Return the value node of a key in a YAML mapping, or None."""
     pairs = node.value if isinstance(node, yaml.MappingNode) else ()
     return next((value for name, value in pairs if name.value == key), None)

@@ -1,4 +1,4 @@
-"""The bootstrap manifests of a control plane: which its configuration names, and what Talos's own are made from."""
+"""Read the bootstrap manifests that a machine config declares, and the settings behind Talos's built-in ones."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -8,7 +8,7 @@ from typing import Any
 import yaml
 
 _Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_INLINE, _FETCHED = "KubeInlineManifestConfig", "KubeExternalManifestConfig"
+_INLINE, _EXTERNAL = "KubeInlineManifestConfig", "KubeExternalManifestConfig"
 _SETTINGS = (
     ("cluster", "controlPlane", "endpoint"),
     ("cluster", "coreDNS"),
@@ -24,10 +24,10 @@ _KINDS = frozenset(
 
 @dataclass(frozen=True)
 class Declared:
-    """What a configuration says of manifests; all of it may hold secrets.
+    """The manifest-related parts of a machine config. Both fields may contain secrets.
 
-    ``manifests`` has the text of each inline manifest by its name, and the URL of each that Talos fetches; where that
-    has no name of its own, it is named by its URL. ``settings`` is what decides about Talos's own manifests.
+    ``manifests`` maps each name to the text of an inline manifest or the URL of an external one. An unnamed external
+    manifest is named by its URL. ``settings`` is the JSON of all settings that affect Talos's built-in manifests.
     """
 
     manifests: Mapping[str, str] = field(repr=False)
@@ -35,32 +35,32 @@ class Declared:
 
 
 def declared(configuration: str) -> Declared:
-    """Read a configuration, in either form that it may have."""
-    documents = [each for each in yaml.load_all(configuration, Loader=_Loader) if isinstance(each, dict)]
-    settings = [each for document in documents for each in _settings(document)]
+    """Read a machine config, in the v1alpha1 or the multi-document form."""
+    documents = [item for item in yaml.load_all(configuration, Loader=_Loader) if isinstance(item, dict)]
+    settings = [item for document in documents for item in _settings(document)]
     manifests = dict(pair for document in documents for pair in _manifests(document))
     return Declared(manifests, json.dumps(settings, sort_keys=True, default=str))
 
 
 def name_of(manifest: str) -> str:
-    """Return the name in the id of a manifest on a machine: in front of it is when Talos makes it, such as 99."""
+    """Return the name in a manifest's resource ID, without the ordering prefix such as ``99-``."""
     return manifest.partition("-")[2]
 
 
 def _manifests(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     match document.get("kind"):
         case None:
-            yield from _of_cluster(document.get("cluster") or {})
+            yield from _v1alpha1_manifests(document.get("cluster") or {})
         case kind if kind == _INLINE:
             yield document["name"], document.get("manifest") or ""
-        case kind if kind == _FETCHED:
+        case kind if kind == _EXTERNAL:
             yield document["name"], document.get("url") or ""
 
 
-def _of_cluster(cluster: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    for each in cluster.get("inlineManifests") or ():
-        if each.get("contents"):
-            yield each["name"], each["contents"]
+def _v1alpha1_manifests(cluster: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for item in cluster.get("inlineManifests") or ():
+        if item.get("contents"):
+            yield item["name"], item["contents"]
     cni = (cluster.get("network") or {}).get("cni") or {}
     provider = cluster.get("externalCloudProvider") or {}
     for url in (*(cluster.get("extraManifests") or ()), *(cni.get("urls") or ()), *(provider.get("manifests") or ())):
@@ -73,21 +73,25 @@ def _settings(document: Mapping[str, Any]) -> Iterator[Any]:
     elif document.get("kind") is None:
         for path in _SETTINGS:
             value: Any = document
-            for step in path:
-                value = value.get(step) if isinstance(value, dict) else None
+            for key in path:
+                value = value.get(key) if isinstance(value, dict) else None
             yield value
 
 
 def objects_of(text: str) -> list[str]:
-    """Return the objects of an inline manifest as people name them; none where it cannot be read."""
+    """Return ``Kind namespace/name`` for each object of an inline manifest; nothing if the YAML is invalid."""
     try:
-        documents = [each for each in yaml.load_all(text, Loader=_Loader) if isinstance(each, dict)]
+        documents = [item for item in yaml.load_all(text, Loader=_Loader) if isinstance(item, dict)]
     except yaml.YAMLError:
         return []
-    found = [each for document in documents for each in document.get("items") or (document,)]
-    return [_named(each) for each in found if isinstance(each, dict) and isinstance(each.get("metadata"), dict)]
+    objects = [item for document in documents for item in document.get("items") or (document,)]
+    return [
+        _display_name(item) for item in objects if isinstance(item, dict) and isinstance(item.get("metadata"), dict)
+    ]
 
 
-def _named(wanted: Mapping[str, Any]) -> str:
-    metadata = wanted["metadata"]
-    return f"{wanted.get('kind')} {'/'.join(str(metadata[key]) for key in ('namespace', 'name') if metadata.get(key))}"
+def _display_name(manifest: Mapping[str, Any]) -> str:
+    metadata = manifest["metadata"]
+    return (
+        f"{manifest.get('kind')} {'/'.join(str(metadata[key]) for key in ('namespace', 'name') if metadata.get(key))}"
+    )

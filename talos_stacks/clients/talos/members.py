@@ -1,4 +1,4 @@
-"""The members of etcd, put together from what machines say; and what is doubtful about them. Nothing is asked here."""
+"""Combine the nodes' views of etcd into one member list, and find what makes it uncertain. Makes no calls."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -9,14 +9,18 @@ from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus
 
 @dataclass(frozen=True)
 class View:
-    """What one machine says of etcd: a control plane of the stack file, or a member that is none (not ``in_file``).
+    """What one node reports about etcd.
 
-    ``up``: its member works; False: the machine says that none runs on it; None: unknown. ``members`` is its own list,
-    None where it gives none. ``said`` and ``cure`` tell why it is not up. ``answers``: something with data of its own
-    does; a machine in maintenance mode has lost what it had. ``leads``: its member says that it is the leader.
-    ``has_talos`` tells a node from the kubeadm machine whose name and address it takes over. ``status`` is what its
-    member reports about itself; unlike ``members``, that needs no leader. ``leaderless``: its member runs and has no
-    leader.
+    Attributes:
+        up: True if its member is healthy, False if the node reports that no member runs, None if unknown.
+        members: The node's own member list, or None if it returned none.
+        said: Why the member is not up. ``cure`` is the hint for that.
+        answers: The node responds and may still have its data. False in maintenance mode, where the data is lost.
+        in_file: The node is a control plane in the stack file, as opposed to an unknown member.
+        leads: The member reports that it is the leader.
+        has_talos: False for a kubeadm machine, whose name and address a Talos node may take over.
+        status: The member's own status. Unlike ``members``, it is available without a leader.
+        leaderless: The member is running and has no leader.
     """
 
     name: str
@@ -36,30 +40,30 @@ class View:
 
 @dataclass(frozen=True)
 class Seat:
-    """A member of etcd, and the view of the machine that it runs on if there is one."""
+    """An etcd member, and the view of the node that it runs on, if one matches."""
 
     member: EtcdMember
     view: View | None
 
     @property
     def name(self) -> str:
-        """Return how messages name it."""
-        return self.view.name if self.view else f"{self.member.hostname or 'a member without a name'} ({self.id})"
+        """The member's name in messages."""
+        return self.view.name if self.view else f"{self.member.hostname or 'an unnamed member'} ({self.id})"
 
     @property
     def id(self) -> str:
-        """Return its member id as talosctl writes it."""
+        """The member ID in hexadecimal, as talosctl prints it."""
         return f"{self.member.id:016x}"
 
     @property
     def up(self) -> bool | None:
-        """Return whether it works, None when that is not known."""
+        """Whether the member is healthy; None if unknown."""
         return self.view.up if self.view else None
 
 
 @dataclass(frozen=True)
 class Reason:
-    """What stands against a step, and what to do about it. ``unknown`` names the machine where that is all it says."""
+    """A reason to block an operation, with a hint. ``unknown`` names the node if its state is merely unknown."""
 
     words: str
     cure: str
@@ -68,36 +72,36 @@ class Reason:
 
 @dataclass(frozen=True)
 class Etcd:
-    """The members, put together from all views. Where the lists differ, ``seats`` are those of any of them."""
+    """The etcd cluster according to all views. If the member lists differ, ``seats`` is their union."""
 
     views: tuple[View, ...]
     seats: tuple[Seat, ...]
 
     @classmethod
     def of(cls, views: Sequence[View]) -> "Etcd":
-        """Match members and machines: by the id that a machine says it has, else by address."""
+        """Match members to nodes by the member ID that each node reports, or else by address."""
         members = {member.id: member for view in reversed(views) for member in view.members or ()}
-        return cls(tuple(views), tuple(Seat(member, _machine_of(member, views)) for member in members.values()))
+        return cls(tuple(views), tuple(Seat(member, _view_of(member, views)) for member in members.values()))
 
     @property
     def voters(self) -> list[Seat]:
-        """Return the members that vote."""
-        return [seat for seat in self.seats if not seat.member.is_learner]
+        """The voting members."""
+        return [state for state in self.seats if not state.member.is_learner]
 
     @property
     def planes(self) -> list[View]:
-        """Return the control planes of the stack file."""
+        """The views of the control planes in the stack file."""
         return [view for view in self.views if view.in_file]
 
     @property
     def strangers(self) -> list[Seat]:
-        """Return the members that are no control planes of the stack file."""
-        return [seat for seat in self.seats if not seat.view or not seat.view.in_file]
+        """The members that are not control planes in the stack file."""
+        return [state for state in self.seats if not state.view or not state.view.in_file]
 
     @property
     def not_voting(self) -> list[View]:
-        """Return the control planes of the stack file that do not vote."""
-        voting = [seat.view for seat in self.voters]
+        """The control planes in the stack file that are not voters."""
+        voting = [state.view for state in self.voters]
         return [view for view in self.planes if view not in voting]
 
     @property
@@ -108,33 +112,31 @@ class Etcd:
         return False if any(view.leaderless for view in self.views) else None
 
     def doubts(self, besides: str = "") -> Iterator[Reason]:
-        """Yield what leaves the members unknown or unsettled; nothing about the machine ``besides``."""
+        """Yield the reasons why the membership is unknown or unsettled, except those about the node ``besides``."""
         yield from self.of_the_lists()
         for view in self.planes:
             if view.up is None and view.name != besides and not (view.leaderless and self.has_quorum is False):
-                words = f"{view.name} is unknown: {view.said}"
-                yield Reason(words, view.cure or "look at its console", unknown=view.name)
-        for seat in self.strangers:
-            if seat.name != besides:
-                yield stranger(seat, self)
-        for seat in self.seats:
-            if seat.member.is_learner and seat.name != besides and seat.view and seat.view.in_file:
-                cure = f"wait until it votes; one that stays behind joins anew after {joining_anew(seat.view)}"
-                yield Reason(f"{seat.name} is a learner that does not vote yet", cure)
+                words = f"the state of {view.name} is unknown: {view.said}"
+                yield Reason(words, view.cure or "check its console", unknown=view.name)
+        for state in self.strangers:
+            if state.name != besides:
+                yield stranger(state, self)
+        for state in self.seats:
+            if state.member.is_learner and state.name != besides and state.view and state.view.in_file:
+                cure = f"wait until it is promoted; if it does not catch up, rejoin it with {joining_anew(state.view)}"
+                yield Reason(f"{state.name} is still a learner", cure)
 
     def of_the_lists(self) -> Iterator[Reason]:
-        """Yield why nobody can tell who the members are."""
+        """Yield the reasons why there is no reliable member list."""
         lists = {view.name: _content(view.members) for view in self.views if view.members is not None}
         if self.has_quorum is False:
             yield self._quorum_loss()
         elif not lists:
-            cure = "`talosctl etcd members` on each of them says what they know; restore the quorum before any change"
-            yield Reason("no control plane says who the members are", cure)
+            cure = "run `talosctl etcd members` against each control plane, and restore quorum before any change"
+            yield Reason("no control plane returned the etcd member list", cure)
         elif len(set(lists.values())) > 1:
-            told = "; ".join(f"{name} has {_told(content)}" for name, content in lists.items())
-            yield Reason(
-                f"the member lists differ: {told}", "wait until they agree: `talosctl etcd members` shows them"
-            )
+            details = "; ".join(f"{name} has {_format_members(content)}" for name, content in lists.items())
+            yield Reason(f"the member lists differ: {details}", "wait until they agree; see `talosctl etcd members`")
 
     def _quorum_loss(self) -> Reason:
         """Describe an etcd in which no running member has a leader, and how to recover from it."""
@@ -149,38 +151,38 @@ class Etcd:
 
 
 def joining_anew(view: View) -> str:
-    """Return the command after which a machine without a vote joins etcd again, with no data."""
+    """Return the command that wipes a non-voting node's etcd data, so that it joins again."""
     command = f"talosctl -n {view.address} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL"
     erases = "which erases all of /var, including local volumes"
     return f"`{command}` (add `--system-labels-to-wipe ETCD` if etcd has its own partition), {erases}"
 
 
-def stranger(seat: Seat, etcd: Etcd) -> Reason:
-    """Say of a member that is no control plane of the stack file what it is. Only a silent one is to be removed."""
-    view = seat.view
-    words = f"there is also {seat.name}{f' ({seat.id})' if view else ''}, which counts for the majority"
+def stranger(state: Seat, etcd: Etcd) -> Reason:
+    """Describe a member that is not in the stack file. Suggest removing it only if it does not respond."""
+    view = state.view
+    words = f"unknown member {state.name}{f' ({state.id})' if view else ''} counts toward quorum"
     if not view:
-        return Reason(words, "look at its console: whether it lives is not known")
+        return Reason(words, "check its console: it may still be running")
     if view.answers:
-        return Reason(f"{words} and answers", _keep(seat, view, etcd))
-    asked = next((plane.address for plane in etcd.planes if plane.up), "ADDRESS")
-    cure = f"if it is gone for good: `talosctl -n {asked} etcd remove-member {seat.id}`"
-    return Reason(f"{words} and does not answer ({view.said})", cure)
+        return Reason(f"{words} and responds", _keep_hint(state, view, etcd))
+    endpoint = next((node.address for node in etcd.planes if node.up), "ADDRESS")
+    cure = f"if it is permanently lost, run `talosctl -n {endpoint} etcd remove-member {state.id}`"
+    return Reason(f"{words} and does not respond ({view.said})", cure)
 
 
-def _keep(seat: Seat, view: View, etcd: Etcd) -> str:
-    if any(plane.name == seat.member.hostname for plane in etcd.planes):
+def _keep_hint(state: Seat, view: View, etcd: Etcd) -> str:
+    if any(node.name == state.member.hostname for node in etcd.planes):
         return (
-            f"an address is the identity of a machine: put {view.address} back into the stack file; to move the"
-            " machine, take it out of the cluster first and add it as a new one"
+            f"a node is identified by its address: put {view.address} back into the stack file; to change the"
+            " address, remove the node from the cluster and add it as a new one"
         )
     return (
-        f"it lives: put it back into the stack file; to retire it, let it leave etcd first with `talosctl -n"
-        f" {view.address} reset`, one machine at a time and only while all others are up"
+        "the node is running: put it back into the stack file; to retire it, make it leave etcd with"
+        f" `talosctl -n {view.address} reset`, one node at a time and only while all others are up"
     )
 
 
-def _machine_of(member: EtcdMember, views: Sequence[View]) -> View | None:
+def _view_of(member: EtcdMember, views: Sequence[View]) -> View | None:
     hosts = {str(urlsplit(url).hostname) for url in member.peer_urls}
     by_id = [view for view in views if view.member_id == member.id]
     by_address = [view for view in views if view.address in hosts and view.member_id in {0, member.id}]
@@ -191,5 +193,5 @@ def _content(members: Sequence[EtcdMember]) -> frozenset[tuple[int, bool]]:
     return frozenset((member.id, member.is_learner) for member in members)
 
 
-def _told(content: frozenset[tuple[int, bool]]) -> str:
+def _format_members(content: frozenset[tuple[int, bool]]) -> str:
     return " ".join(f"{id_:016x}{' (learner)' if learner else ''}" for id_, learner in sorted(content)) or "none"

@@ -1,4 +1,4 @@
-"""What machines answer, as values."""
+"""Typed results and enums of the Talos API."""
 
 from dataclasses import dataclass, field
 from enum import Enum
@@ -7,7 +7,7 @@ from talos_stacks.clients.talos.gen import machine_pb2
 
 
 class ApplyMode(Enum):
-    """When a configuration takes effect; the values are the API's."""
+    """When an applied machine config takes effect. The values are those of the API."""
 
     REBOOT = machine_pb2.ApplyConfigurationRequest.REBOOT
     AUTO = machine_pb2.ApplyConfigurationRequest.AUTO
@@ -17,7 +17,7 @@ class ApplyMode(Enum):
 
 
 class RebootMode(Enum):
-    """How a machine goes down."""
+    """How a node reboots."""
 
     DEFAULT = machine_pb2.RebootRequest.DEFAULT
     POWERCYCLE = machine_pb2.RebootRequest.POWERCYCLE
@@ -33,7 +33,7 @@ class WipeMode(Enum):
 
 
 class Stage(Enum):
-    """Where in its life a machine is; the values are those of Talos's MachineStatus resource."""
+    """A machine stage. The values are those of Talos's MachineStatus resource."""
 
     UNKNOWN = 0
     BOOTING = 1
@@ -47,13 +47,13 @@ class Stage(Enum):
 
     @property
     def ends(self) -> bool:
-        """Tell whether the machine is on its way down."""
+        """Whether the stage ends the current boot: a reboot, shutdown, reset or upgrade is in progress."""
         return self in (Stage.REBOOTING, Stage.SHUTTING_DOWN, Stage.RESETTING, Stage.UPGRADING)
 
 
 @dataclass(frozen=True)
 class Version:
-    """The Talos that runs. ``tag`` is like v1.13.9, ``platform`` like metal."""
+    """The running Talos version, with a ``tag`` such as v1.13.9 and a ``platform`` such as metal."""
 
     tag: str
     arch: str
@@ -64,7 +64,7 @@ class Version:
 
 @dataclass(frozen=True)
 class Applied:
-    """What a machine did with a configuration; in a dry run, what it would do."""
+    """The result of applying a machine config, or of a dry run."""
 
     mode: ApplyMode
     details: str
@@ -73,7 +73,7 @@ class Applied:
 
 @dataclass(frozen=True)
 class Installed:
-    """How an installer ended: its exit code, None where it did not say one, and its last lines."""
+    """The installer's exit code (None if it reported none) and its last lines of output."""
 
     exit_code: int | None
     said: tuple[str, ...]
@@ -81,7 +81,7 @@ class Installed:
 
 @dataclass(frozen=True)
 class Service:
-    """A service of Talos, such as etcd. ``healthy`` is None where nothing is known of it."""
+    """A Talos service, such as etcd. ``healthy`` is None if its health is unknown."""
 
     id: str
     state: str
@@ -94,7 +94,7 @@ class Service:
 
     @property
     def up(self) -> bool:
-        """Tell whether it runs and says that it is healthy."""
+        """Whether the service is running and healthy."""
         return self.state == "Running" and self.healthy is True
 
 
@@ -109,7 +109,7 @@ class ClusterMember:
 
 @dataclass(frozen=True)
 class EtcdMember:
-    """A member as the member list has it. A learner does not vote."""
+    """An entry of the etcd member list. A learner does not vote."""
 
     id: int
     hostname: str
@@ -120,9 +120,9 @@ class EtcdMember:
 
 @dataclass(frozen=True)
 class EtcdStatus:
-    """A member's own view of itself. ``leader`` is a member id, 0 when it knows of none; sizes are in bytes.
+    """An etcd member's own status. Sizes are in bytes.
 
-    ``version`` is the etcd that runs, as far as it says so.
+    ``leader`` is a member ID, or 0 without a leader. ``version`` is the etcd version, if the member reports it.
     """
 
     member_id: int
@@ -162,7 +162,7 @@ class Disk:
 
 @dataclass(frozen=True)
 class MachineStatus:
-    """The stage a machine is in, and what is missing for it to be ready: pairs of condition and reason."""
+    """The machine stage, and the unmet readiness conditions as pairs of name and reason."""
 
     stage: Stage
     ready: bool
@@ -171,7 +171,7 @@ class MachineStatus:
 
 @dataclass(frozen=True)
 class Running:
-    """A part of Kubernetes as Talos runs it: its image, and the version of the resource that names the image."""
+    """The image of a Kubernetes component, and the version of the Talos resource that specifies it."""
 
     image: str
     version: str
@@ -179,7 +179,7 @@ class Running:
 
 @dataclass(frozen=True)
 class Resource:
-    """A resource of the machine's state. ``changed`` is Unix time on the machine's clock; ``spec`` may hold secrets."""
+    """A COSI resource. ``changed`` is Unix time on the node's clock. ``spec`` may contain secrets."""
 
     id: str
     version: str

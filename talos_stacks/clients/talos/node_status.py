@@ -1,4 +1,4 @@
-"""What one machine says of itself, in one go, for people who look at a cluster."""
+"""Collect one node's status for the ``status`` command."""
 
 import contextlib
 from dataclasses import dataclass, field, replace
@@ -17,10 +17,14 @@ _ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
 
 @dataclass(frozen=True)
 class Report:
-    """Everything is None where the machine does not say it; ``unknown`` tells why nothing at all is known.
+    """The status of a node. A field is None if the node did not report it.
 
-    ``active`` is the configuration in force, ``persistent`` the one on its disk: what is staged is there alone.
-    ``certificate_until`` is the end of the certificate of its API, which it renews by itself.
+    Attributes:
+        unknown: Why the node reported nothing at all.
+        time: Whether its clock is synchronized.
+        active: The machine config in effect.
+        persistent: The machine config on disk, which differs from ``active`` if a change is staged.
+        certificate_until: The expiry of the Talos API certificate, which the node renews by itself.
     """
 
     unknown: str = ""
@@ -35,32 +39,32 @@ class Report:
 
 
 async def of(fleet: Fleet, machine: Machine) -> Report:
-    """Ask one machine. Raises CredentialsError."""
+    """Query one node. Raises CredentialsError."""
     client = await fleet.client(machine)
     try:
         version = (await client.version()).tag
     except TalosError as error:
         if error.code is Code.UNAUTHENTICATED and await in_maintenance(fleet, machine):
-            return Report("it is in maintenance mode, without a configuration", maintenance=True)
+            return Report("the node is in maintenance mode and has no machine config", maintenance=True)
         return Report(error.message)
-    found = Report(version=version, certificate_until=_end(client.certificate))
+    report = Report(version=version, certificate_until=_expiry(client.certificate))
     with contextlib.suppress(TalosError):
         status = await client.machine_status()
-        found = replace(found, status=status)
-        # The time is among what a running machine needs to be ready.
+        report = replace(report, status=status)
+        # A node that is running and ready has a synchronized clock, which saves a call.
         time = (status.stage is Stage.RUNNING and status.ready) or await client.time_synchronised()
-        found = replace(found, schematic=await client.schematic(), time=time)
-    return await _configured(found, client)
+        report = replace(report, schematic=await client.schematic(), time=time)
+    return await _with_configs(report, client)
 
 
-async def _configured(found: Report, client: Client) -> Report:
-    """Add the configurations, which only an os:admin may read."""
+async def _with_configs(report: Report, client: Client) -> Report:
+    """Add the machine configs, which only os:admin may read."""
     try:
         texts = await client.machine_configurations()
     except TalosError:
-        return found
-    return replace(found, active=texts.get(_ACTIVE), persistent=texts.get(_PERSISTENT, texts.get(_ACTIVE)))
+        return report
+    return replace(report, active=texts.get(_ACTIVE), persistent=texts.get(_PERSISTENT, texts.get(_ACTIVE)))
 
 
-def _end(certificate: bytes | None) -> datetime | None:
+def _expiry(certificate: bytes | None) -> datetime | None:
     return x509.load_der_x509_certificate(certificate).not_valid_after_utc if certificate else None

@@ -1,4 +1,4 @@
-"""Looking again and again at machines until all is well, or the time is up."""
+"""Poll nodes until their conditions hold or a timeout expires."""
 
 import asyncio
 import contextlib
@@ -13,18 +13,18 @@ from talos_stacks.clients.talos.pool import Fleet, Machine, Ports
 
 T = TypeVar("T")
 Report = Callable[[str], None]
-Wanted = Iterable[tuple[Machine, Sequence[Condition]]]
-"""What is waited for on which machine."""
+Checks = Iterable[tuple[Machine, Sequence[Condition]]]
+"""Pairs of a node and the conditions to wait for on it."""
 
 SAY_EVERY = 30.0
-"""Seconds after which a wait says again what it waits for."""
+"""Seconds between progress lines during a long wait."""
 
-_NOTHING_YET = Unmet("nothing in all that time", "look at its console", "it to answer")
+_NO_RESULT = Unmet("no probe finished before the timeout", "check the node's console", "the Talos API to respond")
 
 
 @dataclass(frozen=True)
 class Pace:
-    """Seconds between two looks: the first pause, what each next one is multiplied with, and the longest."""
+    """Exponential backoff between polls: the first delay in seconds, the multiplier, and the maximum delay."""
 
     first: float = 0.1
     factor: float = 1.6
@@ -32,16 +32,18 @@ class Pace:
 
 
 CLOSELY = Pace(factor=1.1)
-"""For one machine that others wait for: it is seen to be ready at most a tenth later than it is."""
+"""For a node that others wait for: its readiness is detected at most 10 % late."""
 
 
 @dataclass(frozen=True)
 class Patience:
-    """How long is waited for a machine, and how it is asked meanwhile. Times are in seconds.
+    """Timeout, retry and backoff settings for polling a node. Times are in seconds.
 
-    A call that breaks is made ``attempts`` times before it counts as seen: all conditions must hold in one look, which
-    an API that drops some calls would otherwise never get through. ``report`` gets a line whenever something else than
-    before is waited for, and every ``SAY_EVERY`` seconds one that says what was seen last.
+    Attributes:
+        attempts: How often to try an interrupted call. All conditions must hold in the same poll, which would never
+            happen without retries on a network that drops some calls.
+        report: Receives a line whenever the awaited condition changes, and a heartbeat with the last observation.
+        lent: An open client pool to reuse, instead of opening a new one for each wait.
     """
 
     timeout: float = 600.0
@@ -53,64 +55,64 @@ class Patience:
     lent: Fleet | None = None
 
     def over(self, fleet: Fleet) -> "Patience":
-        """Return the same for waits that follow each other over open connections, with the credentials of these.
+        """Return these options with an open client pool, whose connections and credentials later waits reuse.
 
-        Never across a change of a configuration: a connection outlives a firewall or a CA that lets no new one in.
+        Never reuse a pool across a config change: an open connection survives a firewall or CA that blocks new ones.
         """
         return replace(self, lent=fleet)
 
     def fleet(self, credentials: Credentials) -> contextlib.AbstractAsyncContextManager[Fleet]:
-        """Return the connections for one wait."""
+        """Return the client pool for one wait."""
         if self.lent:
             return contextlib.nullcontext(self.lent)
         call_timeout = min(self.call_timeout, self.timeout / (self.attempts + 1))
         return Fleet(credentials, ports=self.ports, call_timeout=call_timeout, attempts=self.attempts)
 
 
-async def wait(wanted: Wanted, credentials: Credentials, *, patience: Patience = Patience()) -> None:
-    """Wait until all conditions of each machine hold in the same look at it.
+async def wait(checks: Checks, credentials: Credentials, *, patience: Patience = Patience()) -> None:
+    """Wait until all conditions of each node hold in the same poll.
 
-    Raises one NotReady that names every machine of which they do not, or CredentialsError.
+    Raises CredentialsError, or one NotReady that names every node that timed out.
     """
-    failures = await not_ready(wanted, credentials, patience=patience)
+    failures = await not_ready(checks, credentials, patience=patience)
     if failures:
         raise joined(failures.values())
 
 
-async def not_ready(wanted: Wanted, credentials: Credentials, *, patience: Patience) -> dict[str, NotReady]:
-    """Wait likewise, and return by name the machines that did not come to it. Raises CredentialsError."""
-    wanted = list(wanted)
+async def not_ready(checks: Checks, credentials: Credentials, *, patience: Patience) -> dict[str, NotReady]:
+    """Wait for the conditions of each node, and return the failures by node name. Raises CredentialsError."""
+    checks = list(checks)
     async with patience.fleet(credentials) as fleet:
-        waits = (_wait(fleet, machine, conditions, patience) for machine, conditions in wanted)
+        waits = (_wait(fleet, machine, conditions, patience) for machine, conditions in checks)
         results = await asyncio.gather(*waits, return_exceptions=True)
     for result in results:
         if result is not None and not isinstance(result, NotReady):
             raise result
-    named = zip((machine.name for machine, _ in wanted), results, strict=True)
+    named = zip((machine.name for machine, _ in checks), results, strict=True)
     return {name: result for name, result in named if isinstance(result, NotReady)}
 
 
 async def wait_for_answer(machine: Machine, credentials: Credentials, *, patience: Patience) -> bool:
-    """Wait until a machine answers, and return whether it waits for its first configuration. Raises NotReady.
+    """Wait until a node responds, and return whether it is in maintenance mode. Raises NotReady.
 
-    It has to say one or the other: a machine that is slow to answer says neither.
+    A slow response proves neither, so polling continues until the node responds with or without credentials.
     """
 
-    async def look() -> bool | Unmet:
+    async def probe() -> bool | Unmet:
         unmet = await first_unmet(fleet, machine, [ANSWERS])
         if unmet is None:
             return False
         return await in_maintenance(fleet, machine) or unmet
 
     async with patience.fleet(credentials) as fleet:
-        return await until_met(machine, look, patience)
+        return await until_met(machine, probe, patience)
 
 
-async def all_of(asked: Iterable[Awaitable[T]]) -> list[T]:
-    """Ask all at once, and return what each answers; raises one NotReady that names every machine that is late."""
-    results = await asyncio.gather(*asked, return_exceptions=True)
-    if late := [result for result in results if isinstance(result, NotReady)]:
-        raise joined(late)
+async def all_of(awaitables: Iterable[Awaitable[T]]) -> list[T]:
+    """Await all concurrently and return the results. Several NotReady errors are combined into one."""
+    results = await asyncio.gather(*awaitables, return_exceptions=True)
+    if failures := [result for result in results if isinstance(result, NotReady)]:
+        raise joined(failures)
     for result in results:
         if isinstance(result, BaseException):
             raise result
@@ -118,7 +120,7 @@ async def all_of(asked: Iterable[Awaitable[T]]) -> list[T]:
 
 
 def joined(failures: Iterable[NotReady]) -> NotReady:
-    """Return one error that names them all."""
+    """Combine several NotReady errors into one."""
     first, *others = failures
     return NotReady(first.node, first.waiting_for, first.seen, first.cure, waited=first.waited, also=tuple(others))
 
@@ -127,11 +129,11 @@ async def _wait(fleet: Fleet, machine: Machine, conditions: Sequence[Condition],
     await until_met(machine, lambda: first_unmet(fleet, machine, conditions), patience)
 
 
-async def until_met(machine: Machine, look: Callable[[], Awaitable[T | Unmet]], patience: Patience) -> T:
-    """Look until nothing is unmet, and return what was found then; raises NotReady when waiting cannot help."""
+async def until_met(machine: Machine, probe: Callable[[], Awaitable[T | Unmet]], patience: Patience) -> T:
+    """Poll until the result is not an Unmet, and return it. Raises NotReady on timeout, or if the Unmet is final."""
     clock = asyncio.get_running_loop().time
-    start, pause, told = clock(), patience.pace.first, ""
-    unmet = _NOTHING_YET
+    start, delay, reported = clock(), patience.pace.first, ""
+    unmet = _NO_RESULT
 
     def line(waited: float) -> str:
         return f"{label(machine)}: still waiting for {unmet.waiting_for} after {waited:.0f} s; last seen: {unmet.seen}"
@@ -140,31 +142,31 @@ async def until_met(machine: Machine, look: Callable[[], Awaitable[T | Unmet]], 
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout_at(start + patience.timeout):
-                    found = await look()
-                    if not isinstance(found, Unmet):
-                        return found
-                    unmet = found
-            if unmet.waiting_for != told:
-                told = unmet.waiting_for
-                patience.report(f"{label(machine)}: waiting for {told}")
+                    result = await probe()
+                    if not isinstance(result, Unmet):
+                        return result
+                    unmet = result
+            if unmet.waiting_for != reported:
+                reported = unmet.waiting_for
+                patience.report(f"{label(machine)}: waiting for {reported}")
             waited = clock() - start
-            if unmet.final or waited + pause > patience.timeout:
+            if unmet.final or waited + delay > patience.timeout:
                 raise NotReady(label(machine), unmet.waiting_for, unmet.seen, unmet.cure, waited=waited)
-            await asyncio.sleep(pause)
-            pause = min(pause * patience.pace.factor, patience.pace.longest)
+            await asyncio.sleep(delay)
+            delay = min(delay * patience.pace.factor, patience.pace.longest)
 
 
 @contextlib.asynccontextmanager
 async def saying(report: Report, line: Callable[[float], str]) -> AsyncIterator[None]:
-    """Report ``line(seconds)`` every ``SAY_EVERY`` seconds for as long as the block takes."""
+    """Report ``line(elapsed seconds)`` every ``SAY_EVERY`` seconds while the block runs."""
     start = asyncio.get_running_loop().time()
 
-    async def say() -> None:
+    async def beat() -> None:
         while True:
             await asyncio.sleep(SAY_EVERY)
             report(line(asyncio.get_running_loop().time() - start))
 
-    task = asyncio.create_task(say())
+    task = asyncio.create_task(beat())
     try:
         yield
     finally:
@@ -172,5 +174,5 @@ async def saying(report: Report, line: Callable[[float], str]) -> AsyncIterator[
 
 
 def label(machine: Machine) -> str:
-    """Return how messages name a machine."""
+    """Return ``name (address)``, as messages name a node."""
     return f"{machine.name} ({machine.address})"

@@ -1,4 +1,4 @@
-"""The machines that are asked while something is waited for: one connection to each."""
+"""A pool of API clients with one connection to each node."""
 
 import ssl
 from collections.abc import Callable, Hashable
@@ -8,53 +8,52 @@ from functools import partial
 from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
-from talos_stacks.clients.talos import address_map as ways
-from talos_stacks.clients.talos import client, kubernetes
+from talos_stacks.clients.talos import address_map, kubernetes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.stacked_etcd import StackedEtcd
+from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 T = TypeVar("T")
 
 
 class Machine(Protocol):
-    """Anything with a name and an address (its ``str`` is the IP address), such as a node of a topology."""
+    """Anything with a name and an address, such as a node of a topology."""
 
     @property
     def name(self) -> str:
-        """Return the name people know it by."""
+        """The node's name."""
 
     @property
     def address(self) -> object:
-        """Return its address."""
+        """An object whose ``str`` is the node's IP address."""
 
 
 def has_talos(machine: Machine) -> bool:
-    """Tell whether it is a machine of Talos's. A control plane of kubeadm's says by ``has_talos`` that it is none."""
+    """Return whether a machine runs Talos. A kubeadm control plane sets ``has_talos`` to False."""
     return bool(getattr(machine, "has_talos", True))
 
 
 def leaves(machine: Machine) -> bool:
-    """Tell whether it is to leave the cluster: it is kubeadm's, or says by ``retire`` that it is."""
+    """Return whether a machine is being removed: it is a kubeadm control plane, or has ``retire`` set."""
     return not has_talos(machine) or bool(getattr(machine, "retire", False))
 
 
 @dataclass(frozen=True)
 class Ports:
-    """Where a machine's two APIs listen."""
+    """The ports of a node's Talos and Kubernetes APIs."""
 
-    talos: int = client.PORT
-    kubernetes: int = kubernetes.PORT
+    talos: int = TALOS_API_PORT
+    kubernetes: int = KUBERNETES_API_PORT
 
 
 class Fleet:
-    """An async context manager that connects to each machine once.
+    """An async context manager that keeps one client for each node, and connects on first use.
 
-    ``call_timeout`` is each call's, in seconds; ``attempts`` is how often a call that breaks is made.
+    ``call_timeout`` is in seconds, for each call. ``attempts`` is how often an interrupted call is tried.
     """
 
     def __init__(self, credentials: Credentials, *, ports: Ports, call_timeout: float, attempts: int) -> None:
-        """Connect to nothing yet."""
         self.ports = ports
         self.call_timeout = call_timeout
         self._attempts = attempts
@@ -64,48 +63,47 @@ class Fleet:
         self._stack = AsyncExitStack()
 
     async def __aenter__(self) -> Self:
-        """Begin."""
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Close every connection. Entered again, it makes new ones, and still has its identities in Kubernetes."""
+        """Close all connections. The pool can be entered again, and keeps its cached Kubernetes credentials."""
         self._clients.clear()
         await self._stack.aclose()
 
     @property
     def opens_kubeadm(self) -> bool:
-        """Whether control planes of a kubeadm cluster can be asked."""
+        """Whether the pool has credentials for kubeadm control planes."""
         return self._credentials.kubeadm is not None
 
     async def client(self, machine: Machine) -> Client:
-        """Return the client of a machine; raises CredentialsError."""
+        """Return a node's client. Raises CredentialsError."""
         address = str(machine.address)
         if has_talos(machine):
             return await self._client(machine, self._credentials)
-        made = partial(StackedEtcd, address, self._credentials, port=self.ports.talos, name=machine.name)
-        return await self.kept((address, "kubeadm"), partial(made, timeout=self.call_timeout))
+        factory = partial(StackedEtcd, address, self._credentials, port=self.ports.talos, name=machine.name)
+        return await self.kept((address, "kubeadm"), partial(factory, timeout=self.call_timeout))
 
     async def anonymous(self, machine: Machine) -> Client:
-        """Return a client without credentials, which only a machine in maintenance mode answers."""
+        """Return a client without credentials, which only works in maintenance mode."""
         return await self._client(machine, None)
 
     async def _client(self, machine: Machine, credentials: Credentials | None) -> Client:
         address = str(machine.address)
-        made = partial(Client, address, credentials, port=self.ports.talos, name=machine.name)
+        factory = partial(Client, address, credentials, port=self.ports.talos, name=machine.name)
         key = (address, "known" if credentials else "anonymous")
-        return await self.kept(key, partial(made, timeout=self.call_timeout, attempts=self._attempts))
+        return await self.kept(key, partial(factory, timeout=self.call_timeout, attempts=self._attempts))
 
-    async def kept(self, key: Hashable, made: Callable[[], AbstractAsyncContextManager[T]]) -> T:
-        """Return the client of a key: made when it is first asked for, and closed with the fleet."""
+    async def kept(self, key: Hashable, factory: Callable[[], AbstractAsyncContextManager[T]]) -> T:
+        """Return the client cached under ``key``, creating it on first use. It is closed with the pool."""
         if key not in self._clients:
-            self._clients[key] = await self._stack.enter_async_context(made())
-        found: T = self._clients[key]
-        return found
+            self._clients[key] = await self._stack.enter_async_context(factory())
+        cached: T = self._clients[key]
+        return cached
 
     async def kubernetes_context(self, machine: Machine) -> ssl.SSLContext:
-        """Return the TLS context for the machine's Kubernetes API, from its own kubeconfig; raises TalosError."""
+        """Return the TLS context for a node's Kubernetes API, from that node's kubeconfig. Raises TalosError."""
         if not has_talos(machine):
             return self._credentials.access.administrator
         address = str(machine.address)
@@ -115,9 +113,9 @@ class Fleet:
         return self._kubernetes[address]
 
     def kubernetes_url(self, machine: Machine) -> str:
-        """Return where the machine's own Kubernetes API is reached."""
-        return ways.url(str(machine.address), self.ports.kubernetes)
+        """Return the URL of the node's own Kubernetes API server."""
+        return address_map.url(str(machine.address), self.ports.kubernetes)
 
     def forget_kubernetes(self, machine: Machine) -> None:
-        """Ask for the kubeconfig again the next time: the cluster's CA may have changed."""
+        """Drop the cached kubeconfig of a node, because the cluster's CA may have changed."""
         self._kubernetes.pop(str(machine.address), None)

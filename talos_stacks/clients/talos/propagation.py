@@ -14,7 +14,7 @@ SETTLE = 0.5
 Nothing shows whether the first controllers have seen the configuration yet. They only copy values in memory, which
 took 7 ms on a real machine. Every later step is observed.
 """
-_LONGEST = 120.0  # seconds that a controller can take
+_MAX_CONTROLLER_DELAY = 120.0  # seconds that a controller can take
 _CLOCK_RESOLUTION = 2.0  # seconds
 
 
@@ -31,4 +31,4 @@ async def is_pending(client: Client, source: Resource, acted: float) -> bool:
     if not changed_since(source, acted):
         return False
     now = await clocks.of_machine(client)
-    return now is None or -_CLOCK_RESOLUTION <= now.timestamp() - source.changed <= _LONGEST
+    return now is None or -_CLOCK_RESOLUTION <= now.timestamp() - source.changed <= _MAX_CONTROLLER_DELAY

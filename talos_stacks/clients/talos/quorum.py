@@ -1,7 +1,7 @@
-"""May a control plane go down, or leave etcd? The arithmetic, from what the machines say. Nothing is asked here.
+"""The quorum check: decide from the nodes' views whether a control plane may go down or leave etcd. Makes no calls.
 
-What is not known is never a yes: a control plane that does not answer, or member lists that differ, refuse every step
-that could cost a vote.
+An unknown state never counts as safe. If a control plane does not respond or the member lists differ, every operation
+that could cost a vote is blocked.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,26 +9,31 @@ from dataclasses import dataclass
 from enum import Enum
 
 from talos_stacks.clients.talos.members import Etcd, Reason, Seat, View, joining_anew
+from talos_stacks.findings import plural
 
 ACCEPT = "rollout.acceptQuorumLoss"
-"""The key of the stack file that lets one of two control planes go down."""
+"""The stack file key that lets one of two control planes go down."""
 
 
 class Step(Enum):
-    """What is about to happen to a machine; the values are for messages."""
+    """An operation that takes a member away from etcd. The values appear in messages."""
 
     GOES_DOWN = "go down"
-    """It reboots or stops, and comes back with its data."""
+    """The node reboots or stops, and comes back with its data."""
     LEAVES = "leave etcd"
-    """It is no member afterwards."""
+    """The node is removed from the member list."""
 
 
 @dataclass(frozen=True)
 class Decision:
-    """Whether the step may be taken, the arithmetic in ``words``, and what to do where it may not.
+    """The result of a quorum check.
 
-    ``lacking`` names control planes of the stack file that do not vote, also where a vote may be spared. ``lasting``:
-    waiting does not change a no. ``while_down``: a yes only because no member runs on the machine; others are down too.
+    Attributes:
+        yes: The operation is allowed.
+        words: The vote count, and the reasons for a rejection. ``cure`` is the hint for those.
+        lacking: Names the control planes in the stack file that are not voters, even if the operation is allowed.
+        lasting: Waiting will not change the rejection.
+        while_down: Allowed only because this member is not running, while other members are down too.
     """
 
     yes: bool
@@ -40,28 +45,28 @@ class Decision:
 
 
 def may(step: Step, name: str, views: Sequence[View], *, accept_loss: bool = False) -> Decision:
-    """Decide whether the machine of that name may take the step now.
+    """Decide whether the named node may go down or leave now.
 
-    ``accept_loss``: the stack has two control planes and accepts that etcd stops while one of them is down.
+    ``accept_loss`` means that the stack has two control planes and accepts that etcd stops while one is down.
     """
     etcd = Etcd.of(views)
-    own = next((seat for seat in etcd.seats if seat.name == name), None)
-    learners = [seat.view for seat in etcd.seats]
+    own = next((member for member in etcd.seats if member.name == name), None)
+    member_views = [member.view for member in etcd.seats]
     lacking = ", ".join(
-        f"{view.name} ({view.said or ('a learner' if view in learners else 'no member of etcd')})"
+        f"{view.name} ({view.said or ('a learner' if view in member_views else 'not an etcd member')})"
         for view in etcd.not_voting
     )
-    lacking = lacking and f"control planes of the stack file that do not vote: {lacking}"
-    words = ", ".join(filter(None, [_arithmetic(step, name, own, etcd), lacking]))
+    lacking = lacking and f"control planes in the stack file that are not voters: {lacking}"
+    words = "; ".join(filter(None, [_describe_votes(step, name, own, etcd), lacking]))
     if step is Step.GOES_DOWN and any(view.name == name and view.up is False for view in views):
-        down = any(seat.up is not True for seat in etcd.voters if seat is not own) or not etcd.seats
-        words += "; no member runs on it, so no vote is lost"
+        down = any(member.up is not True for member in etcd.voters if member is not own) or not etcd.seats
+        words += f"; etcd is not running on {name}, so no vote is lost"
         return Decision(True, words, while_down=down)
     doubts = list(etcd.doubts(besides=name))
     if step is Step.LEAVES and own and own in etcd.voters and own.up is not True:
-        # It costs no vote, and voters that are silent count as down: or of two that are dead neither could go.
-        silent = {seat.name for seat in etcd.voters if seat.view and not seat.view.answers}
-        doubts = [each for each in doubts if each.unknown not in silent]
+        # Removing a dead member costs no vote. Unreachable voters count as down, or two would block each other.
+        unreachable = {member.name for member in etcd.voters if member.view and not member.view.answers}
+        doubts = [doubt for doubt in doubts if doubt.unknown not in unreachable]
     objections = list(_objections(step, own, etcd, accept_loss))
     if not doubts and not objections:
         return Decision(True, words, lacking=lacking)
@@ -71,79 +76,76 @@ def may(step: Step, name: str, views: Sequence[View], *, accept_loss: bool = Fal
         "; ".join([words, *(reason.words for reason in reasons)]),
         cure="; ".join(dict.fromkeys(reason.cure for reason in reasons if reason.cure)),
         lacking=lacking,
-        lasting=not doubts and not etcd.not_voting and all(seat.up for seat in etcd.voters),
+        lasting=not doubts and not etcd.not_voting and all(member.up for member in etcd.voters),
     )
 
 
 def majority(voters: int) -> int:
-    """Return how many of so many voters must be up."""
+    """Return the quorum for this number of voters."""
     return voters // 2 + 1
 
 
 def _objections(step: Step, own: Seat | None, etcd: Etcd, accept_loss: bool) -> Iterator[Reason]:
-    """Yield what the arithmetic has against the step of a member."""
+    """Yield the reasons why the vote count forbids the operation."""
     if own is None:
         return
-    others = [seat for seat in etcd.voters if seat is not own]
-    up = sum(seat.up is True for seat in others)
+    others = [member for member in etcd.voters if member is not own]
+    up = sum(member.up is True for member in others)
     if own.member.is_learner:
         if step is Step.LEAVES and up < majority(len(others)):
-            yield Reason("there is no majority, which its removal needs", "restore the quorum first")
+            yield Reason("removing a member requires quorum", "restore quorum first")
         return
-    if step is Step.LEAVES and own.up is not True:  # the way to get rid of a member that is lost already
+    if step is Step.LEAVES and own.up is not True:  # removal of a member that has already failed
         if not others or up < majority(len(others)) or up < majority(len(others) + 1):
-            yield Reason("those that are up are not a majority, which its removal needs", "restore the quorum first")
+            yield Reason("the healthy members have no quorum, which removing a member requires", "restore quorum first")
         return
-    for seat in others:
-        if seat.up is not True:
-            yield Reason(f"{seat.name} is not up", _mend(seat))
+    for member in others:
+        if member.up is not True:
+            yield Reason(f"{member.name} is not up", _repair_hint(member))
     if step is Step.LEAVES and others:
         return
-    if len(others) < majority(len(others) + 1) and not _meant(step, etcd, accept_loss):
-        yield _too_few(step, etcd, accept_loss)
+    if len(others) < majority(len(others) + 1) and not _is_downtime_intended(step, etcd, accept_loss):
+        yield _too_few_voters(step, etcd, accept_loss)
 
 
-def _meant(step: Step, etcd: Etcd, accept_loss: bool) -> bool:
-    """Tell whether the stack has as few control planes as vote, and accepts what that means."""
+def _is_downtime_intended(step: Step, etcd: Etcd, accept_loss: bool) -> bool:
+    """Return whether the downtime is intended: the stack has one control plane, or two and accepts quorum loss."""
     enough = len(etcd.planes) == len(etcd.voters) and not etcd.not_voting
     return step is Step.GOES_DOWN and enough and (len(etcd.planes) == 1 or (len(etcd.planes) == 2 and accept_loss))
 
 
-def _too_few(step: Step, etcd: Etcd, accept_loss: bool) -> Reason:
+def _too_few_voters(step: Step, etcd: Etcd, accept_loss: bool) -> Reason:
     if etcd.not_voting:
-        learners = [seat.view for seat in etcd.seats]  # what helps them is said already
-        cures = [
-            f"get {view.name} to vote first: `talosctl -n {view.address} service etcd` says why it does not; one"
-            f" that was removed from etcd joins again after {joining_anew(view)}"
+        member_views = [member.view for member in etcd.seats]  # learners already have their own hint
+        hints = [
+            f"make {view.name} a voter first: see `talosctl -n {view.address} service etcd`; if it was removed"
+            f" from etcd, rejoin it with {joining_anew(view)}"
             for view in etcd.not_voting
-            if view not in learners
+            if view not in member_views
         ]
-        return Reason("that is not a majority", "; ".join(cures))
+        return Reason("quorum would be lost", "; ".join(hints))
     if len(etcd.voters) == 1:
-        return Reason("it is the last voter, and has the only copy of the data", "add a control plane first")
+        return Reason("the node is the last voter and has the only copy of the data", "add a control plane first")
     cure = "add a third control plane first"
     if step is Step.GOES_DOWN and not accept_loss:
         cure += f"; if two are intended, set {ACCEPT}: true; etcd then stops while one of them is down"
-    return Reason("that is not a majority", cure)
+    return Reason("quorum would be lost", cure)
 
 
-def _arithmetic(step: Step, name: str, own: Seat | None, etcd: Etcd) -> str:
+def _describe_votes(step: Step, name: str, own: Seat | None, etcd: Etcd) -> str:
     if not etcd.seats:
-        return "the voters of etcd are not known"
+        return "the etcd voters are unknown"
     voters = etcd.voters
-    up = sum(seat.up is True for seat in voters)
-    left = sum(seat.up is True for seat in voters if seat is not own)
-    known = f"{_count(len(voters), 'voter')} ({', '.join(seat.name for seat in voters)}), {up} up"
+    up = sum(member.up is True for member in voters)
+    left = sum(member.up is True for member in voters if member is not own)
+    summary = f"{plural(len(voters), 'voter')} ({', '.join(member.name for member in voters)}), {up} up"
     if own is None or own.member.is_learner:
-        return f"etcd has {known}, a majority is {majority(len(voters))}, and {name} is not one of them"
-    of = len(voters) - 1 if step is Step.LEAVES else len(voters)
-    return f"etcd has {known}, a majority of {of} is {majority(of)}, and without {name} {left} would be left"
+        return f"etcd has {summary}, quorum is {majority(len(voters))}, and {name} is not a voter"
+    size = len(voters) - 1 if step is Step.LEAVES else len(voters)
+    return f"etcd has {summary}, quorum is {majority(size)} of {size}, and {left} would remain without {name}"
 
 
-def _mend(seat: Seat) -> str:
-    view = seat.view
-    return (view.cure if view else "") or f"fix it first: `talosctl -n {view.address if view else 'ADDRESS'} services`"
-
-
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}{'' if number == 1 else 's'}"
+def _repair_hint(member: Seat) -> str:
+    view = member.view
+    address = view.address if view else "ADDRESS"
+    return (view.cure if view else "") or f"fix that node first: see `talosctl -n {address} services`"

@@ -1,4 +1,4 @@
-"""Whether an etcd has lost its majority for good, from what its machines say. What is not known is never a yes."""
+"""Determine whether etcd has permanently lost quorum. An unknown node state never counts as proof of quorum loss."""
 
 import asyncio
 import contextlib
@@ -16,62 +16,65 @@ from talos_stacks.clients.talos.pool import Fleet, Machine
 
 
 class Remains(Enum):
-    """What is left of etcd on a control plane; the values are for messages."""
+    """The state of etcd's data on a control plane. The values appear in messages."""
 
-    LIVES = "its member of etcd knows a leader"
-    HAS_DATA = "it has data of etcd, and its member knows no leader"
-    EMPTY = "it waits with no data of etcd"
-    FAILED = "it has no data of etcd, and its etcd service has failed"
-    UNKNOWN = "it does not say"
+    LIVES = "its etcd member has a leader"
+    HAS_DATA = "has etcd data, but its member has no leader"
+    EMPTY = "has no etcd data and is waiting to be bootstrapped"
+    FAILED = "has no etcd data, and its etcd service has failed"
+    UNKNOWN = "the state of etcd is unknown"
 
 
 @dataclass(frozen=True)
 class Seen:
-    """What is left on one machine, and more words where that is not known."""
+    """The etcd data state of one node. ``said`` is a more specific description, if there is one."""
 
     machine: Machine
     remains: Remains
     said: str = ""
 
     def __str__(self) -> str:
-        """One line."""
         return f"{self.machine.name}: {self.said or self.remains.value}"
 
 
-async def look(fleet: Fleet, planes: Sequence[Machine], lost: Collection[str]) -> list[Seen]:
-    """Ask every control plane, and every member that is none; those that are ``lost`` only where they answer."""
-    members = Etcd.of(await etcd.views(fleet, planes))
-    strangers = [
-        _Stranger(seat.member.hostname or seat.id, seat.view.address) for seat in members.strangers if seat.view
+async def look(fleet: Fleet, control_planes: Sequence[Machine], lost: Collection[str]) -> list[Seen]:
+    """Query every control plane and every unknown member. Nodes in ``lost`` are included only if they respond."""
+    cluster = Etcd.of(await etcd.views(fleet, control_planes))
+    others = [
+        _UnknownMember(state.member.hostname or state.id, state.view.address)
+        for state in cluster.strangers
+        if state.view
     ]
-    if not members.seats:
-        strangers = await _discovered(fleet, planes, [view for view in members.views if view.answers])
-    found = await asyncio.gather(*(of(fleet, machine) for machine in (*planes, *strangers)))
-    return [each for each in found if each.remains is not Remains.UNKNOWN or each.machine.name not in lost]
+    if not cluster.seats:
+        others = await _discovered(fleet, control_planes, [view for view in cluster.views if view.answers])
+    results = await asyncio.gather(*(of(fleet, machine) for machine in (*control_planes, *others)))
+    return [result for result in results if result.remains is not Remains.UNKNOWN or result.machine.name not in lost]
 
 
 @dataclass(frozen=True)
-class _Stranger:
-    """A member that is no control plane of the stack file."""
+class _UnknownMember:
+    """An etcd member that is not a control plane in the stack file."""
 
     name: str
     address: str
 
 
-async def _discovered(fleet: Fleet, planes: Sequence[Machine], asked: Sequence[Machine]) -> list[_Stranger]:
+async def _discovered(
+    fleet: Fleet, control_planes: Sequence[Machine], responding: Sequence[Machine]
+) -> list[_UnknownMember]:
     """Return the other control planes that cluster discovery knows: without a leader, etcd lists no members.
 
     Discovery may be disabled, and it forgets a machine 30 minutes after its last contact.
     """
-    names, addresses = {plane.name for plane in planes}, {str(plane.address) for plane in planes}
-    found: dict[str, _Stranger] = {}
-    for machine in asked:
+    names, addresses = {node.name for node in control_planes}, {str(node.address) for node in control_planes}
+    discovered: dict[str, _UnknownMember] = {}
+    for machine in responding:
         with contextlib.suppress(TalosError):
             for member in await (await fleet.client(machine)).cluster_members():
                 known = member.hostname in names or addresses.intersection(member.addresses)
                 if member.is_control_plane and member.addresses and not known:
-                    found.setdefault(member.hostname, _Stranger(member.hostname, _nearest(member, machine)))
-    return list(found.values())
+                    discovered.setdefault(member.hostname, _UnknownMember(member.hostname, _nearest(member, machine)))
+    return list(discovered.values())
 
 
 def _nearest(member: ClusterMember, machine: Machine) -> str:
@@ -81,29 +84,29 @@ def _nearest(member: ClusterMember, machine: Machine) -> str:
 
 
 async def of(fleet: Fleet, machine: Machine) -> Seen:
-    """Ask one machine."""
+    """Query one node."""
     try:
-        return await _asked(fleet, machine)
+        return await _query(fleet, machine)
     except TalosError as error:
         if await in_maintenance(fleet, machine):
-            return Seen(machine, Remains.UNKNOWN, "it is in maintenance mode and has no configuration")
+            return Seen(machine, Remains.UNKNOWN, "the node is in maintenance mode and has no machine config")
         return Seen(machine, Remains.UNKNOWN, error.message)
 
 
-async def _asked(fleet: Fleet, machine: Machine) -> Seen:
+async def _query(fleet: Fleet, machine: Machine) -> Seen:
     client = await fleet.client(machine)
     service = (await client.services()).get("etcd")
     if service is None:
-        return Seen(machine, Remains.UNKNOWN, "it has no etcd service yet")
+        return Seen(machine, Remains.UNKNOWN, "the node has no etcd service yet")
     if service.state == "Running":
         status = await etcd.running_status(client, service)
         if status is None:
-            return Seen(machine, Remains.HAS_DATA, f"it has data of etcd; {etcd.WAITS_FOR_QUORUM}")
+            return Seen(machine, Remains.HAS_DATA, f"has etcd data; {etcd.WAITS_FOR_QUORUM}")
         return Seen(machine, Remains.LIVES if status.leader else Remains.HAS_DATA)
     if await client.has(etcd.DATA):
-        return Seen(machine, Remains.HAS_DATA, f"it has data of etcd, which is {service.state}: {service.message}")
+        return Seen(machine, Remains.HAS_DATA, f"has etcd data, and etcd is {service.state}: {service.message}")
     if service.state == "Preparing":
         return Seen(machine, Remains.EMPTY)
     if etcd.failed_before_start(service):
         return Seen(machine, Remains.FAILED)
-    return Seen(machine, Remains.UNKNOWN, f"its etcd is {service.state}: {service.message}")
+    return Seen(machine, Remains.UNKNOWN, f"etcd is {service.state}: {service.message}")

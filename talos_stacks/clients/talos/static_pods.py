@@ -37,7 +37,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
     running: dict[str, Container] = {}
     for pod in pods:
         own = [container for container in containers if container.is_of(f"{_NAMESPACE}/{pod.name}", pod.name)]
-        if container := next((each for each in own if each.running), None):
+        if container := next((candidate for candidate in own if candidate.running), None):
             running[pod.name] = container
         else:
             return await _not_running(client, pod, own)
@@ -45,7 +45,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
     try:
         listed = await _get(fleet, machine, _MIRROR_PODS + node)
     except (kubernetes.KubernetesError, CredentialsError) as error:
-        return _about(client, pods[0], f"does not serve: {error}")
+        return _pod_unmet(client, pods[0], f"does not serve: {error}")
     mirrors = {f"{_NAMESPACE}/{item['metadata']['name']}": item for item in listed.get("items") or ()}
     for pod in pods:
         container = running[pod.name]
@@ -53,7 +53,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
         if problem and await _skips_node_registration(client):
             problem = await _status_problem(client, pod, container)
         if problem:
-            return _about(client, pod, problem)
+            return _pod_unmet(client, pod, problem)
     return None
 
 
@@ -83,8 +83,8 @@ async def _skips_node_registration(client: Client) -> bool:
 
 async def _status_problem(client: Client, pod: DesiredPod, container: Container) -> str:
     """Judge a pod by the kubelet's own status, which has no annotations."""
-    found = (await client.resources("k8s", "StaticPodStatuses.kubernetes.talos.dev")).get(container.pod)
-    status = MessageToDict(StaticPodStatusSpec.FromString(found.spec).pod_status) if found else {}
+    resource = (await client.resources("k8s", "StaticPodStatuses.kubernetes.talos.dev")).get(container.pod)
+    status = MessageToDict(StaticPodStatusSpec.FromString(resource.spec).pod_status) if resource else {}
     if not _is_ready(status, container):
         return "is not ready"
     started = datetime.fromisoformat(status["startTime"]).timestamp()  # in whole seconds
@@ -92,20 +92,20 @@ async def _status_problem(client: Client, pod: DesiredPod, container: Container)
 
 
 def _is_ready(status: Json, container: Container) -> bool:
-    ready = any(each["type"] == "Ready" and each["status"] == "True" for each in status.get("conditions") or ())
-    ids = (each.get("containerID", "").rpartition("/")[2] for each in status.get("containerStatuses") or ())
-    return ready and any(found.startswith(container.id) for found in ids)
+    ready = any(item["type"] == "Ready" and item["status"] == "True" for item in status.get("conditions") or ())
+    ids = (item.get("containerID", "").rpartition("/")[2] for item in status.get("containerStatuses") or ())
+    return ready and any(container_id.startswith(container.id) for container_id in ids)
 
 
 async def _not_running(client: Client, pod: DesiredPod, containers: Sequence[Container]) -> Unmet:
     for container in containers:
         if error := await crashes.last_error(client, container.path, container=True):
             final = container.image == pod.image and crashes.rejects_flag(error, pod.command)
-            return replace(_about(client, pod, f"has exited; its last error: {error}"), final=final)
-    return _about(client, pod, "is not running")
+            return replace(_pod_unmet(client, pod, f"has exited; its last error: {error}"), final=final)
+    return _pod_unmet(client, pod, "is not running")
 
 
-def _about(client: Client, pod: DesiredPod, problem: str) -> Unmet:
+def _pod_unmet(client: Client, pod: DesiredPod, problem: str) -> Unmet:
     hint = (
         f"if a change caused this, revert it and run `up` again; `talosctl -n {client.address} containers -k`"
         " and `talosctl logs -k` show more"

@@ -1,7 +1,7 @@
-"""TLS contexts made of PEM text in memory.
+"""Build TLS contexts from PEM data in memory. A private key is never left on disk.
 
-Python's OpenSSL takes Talos's Ed25519 certificates, which the BoringSSL of grpcio refuses; so this API is spoken
-over ``ssl``. A private key is never left on a disk.
+The Talos client uses Python's ``ssl``, because OpenSSL accepts Talos's Ed25519 certificates and grpcio's BoringSSL
+does not.
 """
 
 import os
@@ -16,20 +16,17 @@ from talos_stacks.clients.talos.errors import CredentialsError
 
 _TALOS_HEADER = b"ED25519 PRIVATE KEY-----"
 _OPENSSL_HEADER = b"PRIVATE KEY-----"
-# asyncio takes 256 KiB for each connection, and as much again for each read. A record of TLS has 16 at most.
+# By default asyncio allocates 256 KiB for each connection and again for each read. A TLS record has at most 16 KiB.
 SSLProtocol.max_size = 32 * 1024
 
 
 def loadable_key(key: bytes) -> bytes:
-    """Give a key the PEM header OpenSSL knows: Talos names the algorithm there, and the bytes under it are PKCS#8."""
+    """Rewrite the PEM header for OpenSSL. Talos puts the algorithm in the header of what is a plain PKCS#8 key."""
     return key.replace(_TALOS_HEADER, _OPENSSL_HEADER)
 
 
 def client_context(ca: bytes, crt: bytes, key: bytes, *, alpn: tuple[str, ...] = ("h2",)) -> ssl.SSLContext:
-    """Return a context that trusts this CA alone, checks the server's address and shows this certificate.
-
-    Raises CredentialsError.
-    """
+    """Return a client context that trusts only this CA and verifies the server's address. Raises CredentialsError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(list(alpn))
@@ -39,7 +36,7 @@ def client_context(ca: bytes, crt: bytes, key: bytes, *, alpn: tuple[str, ...] =
 
 
 def insecure_context() -> ssl.SSLContext:
-    """Return a context for maintenance mode: the machine has made its own certificate, so there is nothing to check."""
+    """Return a context without verification, for the self-signed certificate of a node in maintenance mode."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.check_hostname = False
@@ -49,20 +46,20 @@ def insecure_context() -> ssl.SSLContext:
 
 
 def trust(context: ssl.SSLContext, ca: bytes) -> None:
-    """Trust the certificates of this PEM; raises CredentialsError when there is none."""
+    """Trust the CA certificates in this PEM. Raises CredentialsError if it has none."""
     try:
         context.load_verify_locations(cadata=ca.decode("ascii"))
     except (ssl.SSLError, ValueError):
         raise CredentialsError("the CA is not a certificate in PEM form") from None
     if not context.get_ca_certs():
-        raise CredentialsError("the CA is not the certificate of a CA")
+        raise CredentialsError("the CA certificate is not marked as a CA")
 
 
 def load_identity(context: ssl.SSLContext, crt: bytes, key: bytes) -> None:
-    """Show this certificate to the other side; raises CredentialsError when the pair cannot be used."""
+    """Load the certificate and key to present to the peer. Raises CredentialsError if they are unusable."""
     try:
         with _as_file(crt.strip() + b"\n" + loadable_key(key).strip() + b"\n") as path:
-            # OpenSSL would ask the terminal for the password of an encrypted key.
+            # Without a callback, OpenSSL would prompt on the terminal for the password of an encrypted key.
             context.load_cert_chain(path, password=lambda: b"")
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
@@ -72,7 +69,7 @@ def load_identity(context: ssl.SSLContext, crt: bytes, key: bytes) -> None:
 
 @contextmanager
 def _as_file(content: bytes) -> Iterator[str]:
-    """Lend the bytes as a file, because ``ssl`` takes nothing else: in memory where Linux can, else gone at once."""
+    """Yield a path with this content, because ``ssl`` only loads files: a memfd on Linux, else a temporary file."""
     if hasattr(os, "memfd_create") and Path("/proc/self/fd").is_dir():
         descriptor = os.memfd_create("identity", os.MFD_CLOEXEC)
         with os.fdopen(descriptor, "wb") as file:
@@ -80,7 +77,7 @@ def _as_file(content: bytes) -> Iterator[str]:
             file.flush()
             yield f"/proc/self/fd/{descriptor}"
         return
-    descriptor, name = tempfile.mkstemp()  # readable by this user alone
+    descriptor, name = tempfile.mkstemp()  # readable only by this user
     try:
         with os.fdopen(descriptor, "wb") as file:
             file.write(content)

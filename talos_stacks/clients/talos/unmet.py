@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Unmet:
-    """A condition that does not hold: what was observed, how to fix it, and what is waited for."""
+    """A condition that does not hold: the observation, a hint, and a description of the awaited condition."""
 
     seen: str
     cure: str

@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.pool import Fleet, Machine
 from talos_stacks.clients.talos.propagation import changed_since
 from talos_stacks.clients.talos.unmet import Unmet
 
-_OF_TALOS = frozenset(component.name for component in STATIC_PODS)
+_BUILT_IN = frozenset(component.name for component in STATIC_PODS)
 
 
 async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
@@ -30,17 +30,17 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
     for resource in changed:
         pod = MessageToDict(StaticPodSpec.FromString(resource.spec).pod)
         name = f"{pod['metadata'].get('namespace', 'default')}/{pod['metadata']['name']}"
-        for wanted in _long_running(pod):
-            own = [container for container in containers if container.is_of(name, wanted)]
+        for container_name in _long_running(pod):
+            own = [container for container in containers if container.is_of(name, container_name)]
             if problem := await _problem(client, resource, own):
                 hint = f"revert the change and run `up` again, or see `talosctl -n {machine.address} logs kubelet`"
-                return Unmet(f"container {wanted} of the static pod {name} {problem}", hint)
+                return Unmet(f"container {container_name} of the static pod {name} {problem}", hint)
     return None
 
 
 async def _changed_by_last_apply(client: Client) -> list[Resource]:
     listed = await client.resources("k8s", "StaticPods.kubernetes.talos.dev")
-    pods = [resource for resource in listed.values() if resource.id not in _OF_TALOS]
+    pods = [resource for resource in listed.values() if resource.id not in _BUILT_IN]
     active = (await client.resources("config", "MachineConfigs.config.talos.dev")).get("v1alpha1") if pods else None
     return [pod for pod in pods if active and active.version != "1" and not changed_since(active, pod.changed)]
 

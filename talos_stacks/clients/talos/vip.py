@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.polling import Patience, label, until_met
 from talos_stacks.clients.talos.pool import Fleet, Machine
 
-_LONGEST = 30.0  # seconds
+_TIMEOUT = 30.0  # seconds
 
 
 async def hand_off(fleet: Fleet, machine: Machine, patience: Patience) -> None:
@@ -21,7 +21,7 @@ async def hand_off(fleet: Fleet, machine: Machine, patience: Patience) -> None:
     try:
         if holds := await _holds_vip(fleet, machine):
             await (await fleet.client(machine)).restart_service(KUBELET.name)
-            short = replace(patience, timeout=min(patience.timeout, _LONGEST))
+            short = replace(patience, timeout=min(patience.timeout, _TIMEOUT))
             await until_met(machine, lambda: _RELEASED.unmet(fleet, machine), short)
             patience.report(f"{label(machine)}: moved the VIP to another control plane")
     except (NotReady, TalosError):
@@ -31,7 +31,7 @@ async def hand_off(fleet: Fleet, machine: Machine, patience: Patience) -> None:
 
 async def _holds_vip(fleet: Fleet, machine: Machine) -> Unmet | None:
     addresses = await (await fleet.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
-    return Unmet("it holds the VIP", "") if any(name.startswith("vip/") for name in addresses) else None
+    return Unmet("the node holds the VIP", "") if any(name.startswith("vip/") for name in addresses) else None
 
 
 _RELEASED = Condition("the VIP to move to another control plane", _holds_vip)

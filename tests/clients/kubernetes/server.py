@@ -1,4 +1,4 @@
-"""A small, strict Kubernetes API in this process: Nodes, pods, and evictions under a budget."""
+"""An in-process fake of the Kubernetes API with Nodes, pods, evictions and disruption budgets."""
 
 import json
 import ssl
@@ -33,11 +33,16 @@ def pod(name: str, on: str, owner: str = "ReplicaSet", **metadata: Any) -> Json:
 
 @dataclass
 class Api:
-    """``budget``: how many more evictions are allowed, None for any number. ``fails``: calls answered with 503 yet.
+    """The state of the fake API server.
 
-    ``budgets`` are those of the list; ``selectors`` are the label selectors that pods were asked for by.
-    ``arrivals``: the pod that is bound to the Node when one of this name is evicted.
-    ``refusals``: the status of each of the next evictions. ``others``: more objects, by their resource.
+    Attributes:
+        budget: How many more evictions are allowed; None for no limit.
+        fails: How many of the next requests fail to connect.
+        refusals: The HTTP status for each of the next evictions.
+        arrivals: The pod that is scheduled to the Node when the pod of this name is evicted.
+        budgets: The PodDisruptionBudgets to list.
+        selectors: The label selectors of all pod queries so far.
+        others: Further objects, by resource.
     """
 
     nodes: dict[str, Json] = field(default_factory=dict)
@@ -54,16 +59,16 @@ class Api:
     def client(self) -> Client:
         """Return a client of this server."""
         client = Client(URL, ssl.create_default_context())
-        client._http = httpx.AsyncClient(transport=httpx.MockTransport(self._answer), base_url=URL)
+        client._http = httpx.AsyncClient(transport=httpx.MockTransport(self._handle), base_url=URL)
         return client
 
-    def _answer(self, request: httpx.Request) -> httpx.Response:
+    def _handle(self, request: httpx.Request) -> httpx.Response:
         if self.fails:
             self.fails -= 1
             raise httpx.ConnectError("connection refused")
-        return self._routed(request)
+        return self._route(request)
 
-    def _routed(self, request: httpx.Request) -> httpx.Response:
+    def _route(self, request: httpx.Request) -> httpx.Response:
         match request.method, request.url.path.strip("/").split("/"):
             case "GET", ["api", "v1", "nodes"]:
                 return httpx.Response(200, json={"items": list(self.nodes.values())})
@@ -71,10 +76,10 @@ class Api:
                 return httpx.Response(200, json=self.nodes[name])
             case "PATCH", ["api", "v1", "nodes", name]:
                 assert request.headers["content-type"] == "application/merge-patch+json"
-                return self._patched(name, json.loads(request.content))
+                return self._patch_node(name, json.loads(request.content))
             case "GET", ["api", "v1", "pods"]:
-                wanted = request.url.params["fieldSelector"].removeprefix("spec.nodeName=")
-                return httpx.Response(200, json={"items": [p for p in self.pods if p["spec"]["nodeName"] == wanted]})
+                node_name = request.url.params["fieldSelector"].removeprefix("spec.nodeName=")
+                return httpx.Response(200, json={"items": [p for p in self.pods if p["spec"]["nodeName"] == node_name]})
             case "GET", ["apis", "policy", "v1", "poddisruptionbudgets"]:
                 return httpx.Response(200, json={"items": self.budgets})
             case "GET", ["apis", _, _, plural] if plural in self.others:
@@ -82,13 +87,13 @@ class Api:
             case "GET", ["api", "v1", "namespaces", _, "pods"]:
                 self.selectors.append(request.url.params["labelSelector"])
                 return httpx.Response(200, json={"items": self.pods})
-            case "GET", ["api", "v1", "namespaces", _, "pods", name] if found := self._pod(name):
-                return httpx.Response(200, json=found)
+            case "GET", ["api", "v1", "namespaces", _, "pods", name] if target := self._pod(name):
+                return httpx.Response(200, json=target)
             case "POST", ["api", "v1", "namespaces", _, "pods", name, "eviction"]:
-                return self._evicted(name, json.loads(request.content))
+                return self._evict(name, json.loads(request.content))
         return _status(404, "the server could not find the requested resource")
 
-    def _patched(self, name: str, patch: Json) -> httpx.Response:
+    def _patch_node(self, name: str, patch: Json) -> httpx.Response:
         if name not in self.nodes:
             return _status(404, f'nodes "{name}" not found')
         self.nodes[name] = _merge(self.nodes[name], patch)
@@ -97,11 +102,11 @@ class Api:
     def _pod(self, name: str) -> Json | None:
         return next((p for p in self.pods if p["metadata"]["name"] == name), None)
 
-    def _evicted(self, name: str, eviction: Json) -> httpx.Response:
-        found = self._pod(name)
-        if found is None:
+    def _evict(self, name: str, eviction: Json) -> httpx.Response:
+        target = self._pod(name)
+        if target is None:
             return _status(404, f'pods "{name}" not found')
-        if eviction["deleteOptions"].get("preconditions") not in (None, {"uid": found["metadata"]["uid"]}):
+        if eviction["deleteOptions"].get("preconditions") not in (None, {"uid": target["metadata"]["uid"]}):
             return _status(409, "the UID in the precondition does not match")
         if self.refusals:
             return _status(self.refusals.pop(0), "a webhook denied the request")
@@ -109,7 +114,7 @@ class Api:
             return _status(429, "Cannot evict pod as it would violate the pod's disruption budget.")
         self.budget = None if self.budget is None else self.budget - 1
         self.evicted.append(name)
-        self.pods.remove(found)
+        self.pods.remove(target)
         if name in self.arrivals:
             self.pods.append(self.arrivals.pop(name))
         return httpx.Response(201, json={"kind": "Status", "status": "Success"})

@@ -1,6 +1,6 @@
-"""A small, strict Kubernetes API in this process that keeps objects of a few kinds.
+"""An in-process fake of the Kubernetes API that stores objects of a few kinds.
 
-Who has which field is said by the test: a real API server works it out in tests/simulator/machine/test_kubernetes.py.
+Tests declare field ownership themselves. tests/simulator/machine/test_kubernetes.py covers it with a real API server.
 """
 
 import json
@@ -26,16 +26,20 @@ KINDS = {
         "RoleBinding": True,
     },
 }
-"""Whether the objects of each kind are in namespaces."""
+"""Whether each kind is namespaced, by API root."""
 _NAMESPACE = re.compile("/namespaces/[^/]+(?=/)")
 
 
 @dataclass
 class Store:
-    """``objects`` are by path. ``calls`` has every change that was made.
+    """The state of the fake API server.
 
-    ``kept`` says by path who else has which fields, ``fixed`` which objects have a field that never changes, and
-    ``fails`` how many more changes are answered with 503.
+    Attributes:
+        objects: The stored objects, by path.
+        calls: Every write so far.
+        kept: The fields that other managers own, by object path and field.
+        fixed: The paths of objects with an immutable field that an apply would change.
+        fails: How many of the next writes fail with 503.
     """
 
     objects: dict[str, Json] = field(default_factory=dict)
@@ -47,28 +51,28 @@ class Store:
     def client(self) -> Client:
         """Return a client of this server."""
         client = Client(URL, ssl.create_default_context())
-        client._http = httpx.AsyncClient(transport=httpx.MockTransport(self._answer), base_url=URL)
+        client._http = httpx.AsyncClient(transport=httpx.MockTransport(self._handle), base_url=URL)
         return client
 
     def put(self, path: str, kind: str, *managers: str, **content: Any) -> None:
-        """Have an object that these managers have updated."""
-        entries = [{"manager": each, "operation": "Update", "fieldsV1": {}} for each in managers]
+        """Store an object that these field managers have updated."""
+        entries = [{"manager": manager, "operation": "Update", "fieldsV1": {}} for manager in managers]
         metadata = {"name": path.rpartition("/")[2], "uid": path, "resourceVersion": "1", "managedFields": entries}
         metadata |= content.pop("metadata", {})
         self.objects[path] = {"kind": kind, "metadata": metadata, **content}
 
-    def _answer(self, request: httpx.Request) -> httpx.Response:
+    def _handle(self, request: httpx.Request) -> httpx.Response:
         path = request.url.path
         if request.method == "GET":
-            found = self.objects.get(path) or self._listed(path, request.url.params.get("fieldSelector", ""))
-            return httpx.Response(200, json=found) if found else _status(404, "NotFound")
+            body = self.objects.get(path) or self._listed(path, request.url.params.get("fieldSelector", ""))
+            return httpx.Response(200, json=body) if body else _status(404, "NotFound")
         if self.fails:
             self.fails -= 1
             return _status(503, "ServiceUnavailable")
         body = json.loads(request.content)
         is_apply = request.headers["content-type"] == "application/apply-patch+yaml"
-        if is_apply and (refusal := self._refusal(path, body, request.url.params)):
-            return refusal
+        if is_apply and (error := self._apply_error(path, body, request.url.params)):
+            return error
         if request.method == "POST":
             path = f"{path}/{body['metadata']['name']}"
         elif path not in self.objects and not is_apply:
@@ -84,48 +88,48 @@ class Store:
                 del self.objects[path]
         return httpx.Response(200, json=after)
 
-    def _refusal(self, path: str, wanted: Json, query: httpx.QueryParams) -> httpx.Response | None:
+    def _apply_error(self, path: str, manifest: Json, query: httpx.QueryParams) -> httpx.Response | None:
         assert query["fieldManager"] == "talos"
         if path in self.fixed:
             cause = {"field": "spec.selector", "message": "Invalid value: hunter2: field is immutable"}
             return _status(422, "Invalid", [cause])
         causes = [
-            {"reason": "FieldManagerConflict", "field": each, "message": f'conflict with "{manager}" using v1'}
-            for each, manager in self.kept.get(path, {}).items()
-            if each != ".spec.replicas" or "replicas" in wanted["spec"]
+            {"reason": "FieldManagerConflict", "field": field_path, "message": f'conflict with "{manager}" using v1'}
+            for field_path, manager in self.kept.get(path, {}).items()
+            if field_path != ".spec.replicas" or "replicas" in manifest["spec"]
         ]
         return _status(409, "Conflict", causes) if causes and query["force"] == "false" else None
 
     def _listed(self, path: str, selector: str) -> Json | None:
         if path == "/apis":
-            groups = [each.removeprefix("/apis/") for each in KINDS if each != "/api/v1"]
-            return {"groups": [{"preferredVersion": {"groupVersion": each}} for each in groups]}
+            groups = [item.removeprefix("/apis/") for item in KINDS if item != "/api/v1"]
+            return {"groups": [{"preferredVersion": {"groupVersion": item}} for item in groups]}
         if f"{path}/v1" in KINDS:
             return {"versions": [{"version": "v1"}]}
         listed = [
-            {"kind": kind, "name": f"{kind.lower()}s", "namespaced": within, "verbs": ["list"]}
-            for kind, within in KINDS.get(path, {}).items()
+            {"kind": kind, "name": f"{kind.lower()}s", "namespaced": namespaced, "verbs": ["list"]}
+            for kind, namespaced in KINDS.get(path, {}).items()
         ]
         if listed:
             return {"resources": listed}
         if path.rpartition("/")[2] not in {f"{kind.lower()}s" for kinds in KINDS.values() for kind in kinds}:
             return None
         lists = {at: at.rpartition("/")[0] for at in self.objects}
-        found = [self.objects[at] for at, each in lists.items() if path in (each, _NAMESPACE.sub("", each))]
-        return {"metadata": {}, "items": [each for each in found if _selected(each, selector)]}
+        items = [self.objects[at] for at, item in lists.items() if path in (item, _NAMESPACE.sub("", item))]
+        return {"metadata": {}, "items": [item for item in items if _selected(item, selector)]}
 
 
-def _selected(found: Json, selector: str) -> bool:
-    """Whether an object has the value of a field that is asked for."""
-    place, _, wanted = selector.partition("=")
-    for key in place.split(".") if place else ():
-        found = found.get(key, {})
-    return not place or str(found) == wanted
+def _selected(value: Json, selector: str) -> bool:
+    """Return whether an object matches a field selector."""
+    field_path, _, expected = selector.partition("=")
+    for key in field_path.split(".") if field_path else ():
+        value = value.get(key, {})
+    return not field_path or str(value) == expected
 
 
 def _status(code: int, reason: str, causes: list[Json] | None = None) -> httpx.Response:
-    said = {"kind": "Status", "code": code, "reason": reason, "message": f"{reason}: hunter2"}
-    return httpx.Response(code, json=said | {"details": {"causes": causes or []}})
+    status = {"kind": "Status", "code": code, "reason": reason, "message": f"{reason}: hunter2"}
+    return httpx.Response(code, json=status | {"details": {"causes": causes or []}})
 
 
 def _merged(old: Any, patch: Any) -> Any:

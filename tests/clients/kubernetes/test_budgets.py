@@ -1,4 +1,4 @@
-"""Which budgets let no pod go from Nodes that are to be emptied."""
+"""Finding PodDisruptionBudgets that would block a drain."""
 
 from typing import Any
 
@@ -13,37 +13,35 @@ def budget(allowed: int, *, pods: int = 3, **selector: Any) -> dict[str, Any]:
     return {"metadata": {"name": "web", "namespace": "default"}, "spec": {"selector": selector}, "status": status}
 
 
-def api(*found: dict[str, Any]) -> Api:
+def api(*pdbs: dict[str, Any]) -> Api:
     nodes = {name: node(name, address) for name, address in {"a": "192.0.2.1", "b": "192.0.2.2"}.items()}
-    return Api(nodes=nodes, pods=[pod("web-1", "a")], budgets=list(found))
+    return Api(nodes=nodes, pods=[pod("web-1", "a")], budgets=list(pdbs))
 
 
-async def used_up(server: Api, *addresses: str) -> list[str]:
+async def blocking(server: Api, *addresses: str) -> list[str]:
     async with server.client() as client:
-        return [str(each) for each in await budgets.used_up(client, addresses)]
+        return [str(blocker) for blocker in await budgets.used_up(client, addresses)]
 
 
 @pytest.mark.parametrize(
-    ("found", "address", "said"),
+    ("pdb", "address", "expected"),
     [
-        (budget(0), "192.0.2.1", ["default/web: 2 of its pods are healthy and 2 must be (on a)"]),
+        (budget(0), "192.0.2.1", ["default/web: 2 healthy, 2 required (pods on a)"]),
         (budget(0), "192.0.2.2", []),
         (budget(1), "192.0.2.1", []),
         (budget(0, pods=0), "192.0.2.1", []),
     ],
 )
-async def test_a_budget_counts_that_is_used_up_by_pods_of_those_nodes(
-    found: Any, address: str, said: list[str]
-) -> None:
-    assert await used_up(api(found), address) == said
+async def test_only_exhausted_budgets_with_pods_on_the_nodes_block(pdb: Any, address: str, expected: list[str]) -> None:
+    assert await blocking(api(pdb), address) == expected
 
 
-async def test_its_pods_are_asked_for_by_its_selector() -> None:
+async def test_pods_are_listed_with_the_budgets_selector() -> None:
     expressions = [
         {"key": "tier", "operator": "In", "values": ["a", "b"]},
         {"key": "old", "operator": "DoesNotExist"},
         {"key": "new", "operator": "Exists"},
     ]
     server = api(budget(0, matchLabels={"app": "web"}, matchExpressions=expressions))
-    await used_up(server, "192.0.2.1")
+    await blocking(server, "192.0.2.1")
     assert server.selectors == ["app=web,tier in (a,b),!old,new"]

@@ -1,4 +1,4 @@
-"""Moving pods away: within budgets and a time limit."""
+"""Draining a Node within disruption budgets and a timeout."""
 
 import asyncio
 
@@ -8,7 +8,7 @@ from talos_stacks.clients.kubernetes import DrainError, drain
 from tests.clients.kubernetes.server import Api, Json, pod
 
 
-async def test_pods_are_evicted_and_those_that_belong_to_the_machine_stay() -> None:
+async def test_drain_skips_daemonset_static_and_finished_pods() -> None:
     staying = [
         pod("daemon", "a", owner="DaemonSet"),
         pod("static", "a", owner="Node"),
@@ -23,36 +23,36 @@ async def test_pods_are_evicted_and_those_that_belong_to_the_machine_stay() -> N
     assert api.pods == staying
 
 
-async def test_a_budget_is_waited_for() -> None:
+async def test_drain_waits_for_disruption_budget() -> None:
     api = Api(pods=[pod("one", "a"), pod("two", "a")], budget=1)
-    said: list[str] = []
+    lines: list[str] = []
 
     def report(line: str) -> None:
-        said.append(line)
+        lines.append(line)
         api.budget = 1
 
     async with api.client() as client:
         await drain(client, "a", timeout=5, report=report, pause=0)
     assert sorted(api.evicted) == ["one", "two"]
-    assert said[0] == "a: waiting for 2 pods to go: default/one, default/two"
+    assert lines[0] == "a: waiting for 2 pods to be evicted: default/one and default/two"
 
 
-async def test_pods_that_a_budget_holds_are_named_with_the_reason_when_the_time_is_up() -> None:
+async def test_timeout_names_blocked_pods_and_the_reason() -> None:
     api = Api(pods=[pod("one", "a")], budget=0)
     async with api.client() as client:
-        with pytest.raises(DrainError, match="a: pods are still on it after 0 s: default/one: Cannot evict pod as it"):
+        with pytest.raises(DrainError, match="a: drain timed out after 0 s: default/one: Cannot evict pod as it"):
             await drain(client, "a", timeout=0)
     assert api.evicted == []
 
 
-async def test_an_api_server_that_is_away_for_a_moment_is_asked_again() -> None:
+async def test_drain_retries_while_api_server_is_unreachable() -> None:
     api = Api(pods=[pod("one", "a")], fails=2)
     async with api.client() as client, asyncio.timeout(5):
         await drain(client, "a", timeout=5, pause=0)
     assert api.evicted == ["one"]
 
 
-async def test_any_other_refusal_holds_a_pod_as_a_budget_does() -> None:
+async def test_any_rejected_eviction_is_retried() -> None:
     api = Api(pods=[pod("one", "a")], refusals=[403, 400, 503, 504])
     async with api.client() as client:
         with pytest.raises(DrainError, match="default/one: a webhook denied the request"):
@@ -77,9 +77,7 @@ def tolerating(name: str, toleration: dict[str, str], owner: str = "ReplicaSet")
         ({"key": "dedicated", "operator": "Exists"}, False),
     ],
 )
-async def test_pod_that_arrives_during_the_drain_stays_only_if_it_tolerates_the_cordon(
-    toleration: dict[str, str], stays: bool
-) -> None:
+async def test_late_pod_stays_only_if_it_tolerates_the_cordon(toleration: dict[str, str], stays: bool) -> None:
     late = tolerating("late", toleration, owner="Job")
     api = Api(pods=[tolerating("first", toleration)], arrivals={"first": late})
     async with api.client() as client:
@@ -96,7 +94,7 @@ async def test_replacement_that_is_pinned_to_the_node_is_not_evicted_again(owner
     assert (api.evicted, api.pods) == (["first"], [replacement])
 
 
-async def test_pod_that_tolerates_the_cordon_is_waited_for_if_it_was_there_first() -> None:
+async def test_existing_pod_is_evicted_despite_tolerating_the_cordon() -> None:
     api = Api(pods=[tolerating("operator", {"operator": "Exists"})], refusals=[429, 429])
     async with api.client() as client:
         await drain(client, "a", timeout=60, pause=0)

@@ -1,4 +1,4 @@
-"""Nodes: found, cordoned by somebody, and let go."""
+"""Finding, cordoning and uncordoning Nodes."""
 
 import ssl
 
@@ -15,7 +15,7 @@ def api() -> Api:
     return Api({"a": node("a", "10.0.0.1"), "b": node("b", "10.0.0.2", annotations={"other": "stays"})})
 
 
-async def test_a_node_is_found_by_the_address_of_its_machine_and_else_by_name(api: Api) -> None:
+async def test_node_is_found_by_address_then_by_name(api: Api) -> None:
     async with api.client() as client:
         by_address = await nodes.node_at(client, "10.0.0.2", "a")
         by_name = await nodes.node_at(client, "10.0.0.9", "a")
@@ -24,14 +24,14 @@ async def test_a_node_is_found_by_the_address_of_its_machine_and_else_by_name(ap
         assert await nodes.node_at(client, "10.0.0.9", "c") is None
 
 
-async def test_the_node_that_a_renamed_machine_left_behind_is_not_taken_for_its_own(api: Api) -> None:
+async def test_renamed_machine_does_not_match_its_old_node(api: Api) -> None:
     api.nodes["renamed"] = node("renamed", "10.0.0.1")
     async with api.client() as client:
-        found = await nodes.node_at(client, "10.0.0.1", "renamed")
-    assert found and found.name == "renamed"
+        match = await nodes.node_at(client, "10.0.0.1", "renamed")
+    assert match and match.name == "renamed"
 
 
-async def test_a_cordon_has_an_owner_and_goes_with_it(api: Api) -> None:
+async def test_uncordon_removes_only_the_owner_annotation(api: Api) -> None:
     async with api.client() as client:
         await nodes.cordon(client, "b", OWNER)
         cordoned = await nodes.node_at(client, "10.0.0.2", "b")
@@ -41,7 +41,7 @@ async def test_a_cordon_has_an_owner_and_goes_with_it(api: Api) -> None:
         assert free and not free.unschedulable and free.annotations == {"other": "stays"}
 
 
-async def test_a_node_that_is_gone_needs_no_uncordoning_and_takes_no_cordon(api: Api) -> None:
+async def test_missing_node_fails_cordon_but_not_uncordon(api: Api) -> None:
     async with api.client() as client:
         await nodes.uncordon(client, "gone", OWNER)
         with pytest.raises(
@@ -50,7 +50,7 @@ async def test_a_node_that_is_gone_needs_no_uncordoning_and_takes_no_cordon(api:
             await nodes.cordon(client, "gone", OWNER)
 
 
-async def test_a_server_that_is_not_there_is_said_without_a_status() -> None:
+async def test_connection_error_has_no_status() -> None:
     async with Client("https://127.0.0.1:1", ssl.create_default_context()) as client:
         with pytest.raises(KubernetesError, match=r"the Kubernetes API at https://127\.0\.0\.1:1: ") as raised:
             await client.ready()

@@ -1,4 +1,4 @@
-"""Finding objects, the inventory of Talos, and who manages what."""
+"""API discovery, Talos's inventory, field managers and rollout status."""
 
 import pytest
 
@@ -8,13 +8,13 @@ from talos_stacks.clients.kubernetes.content import held
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from tests.clients.kubernetes.store import Json, Store
 
-NOTES = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
+INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
 ROLE = Reference("ClusterRole", "", "system:coredns", "rbac.authorization.k8s.io")
 HELLO = Reference("ConfigMap", "default", "hello_there")
 
 
 @pytest.mark.parametrize(
-    ("wanted", "path"),
+    ("manifest", "path"),
     [
         (
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}},
@@ -30,28 +30,30 @@ HELLO = Reference("ConfigMap", "default", "hello_there")
         ),
     ],
 )
-async def test_an_object_is_found_where_the_api_has_its_kind(wanted: Json, path: str) -> None:
+async def test_manifest_resolves_to_its_api_path(manifest: Json, path: str) -> None:
     async with Store().client() as client:
-        reference, resource = await Objects(client).place(wanted)
+        reference, resource = await Objects(client).place(manifest)
     assert resource and resource.path(reference.namespace, reference.name) == path
 
 
-async def test_a_kind_that_the_api_does_not_know_has_no_place() -> None:
+async def test_unknown_kind_has_no_resource() -> None:
     async with Store().client() as client:
-        found = await Objects(client).place({"apiVersion": "cilium.io/v2", "kind": "Pool", "metadata": {"name": "a"}})
-    assert found == (Reference("Pool", "", "a", "cilium.io"), None)
+        location = await Objects(client).place(
+            {"apiVersion": "cilium.io/v2", "kind": "Pool", "metadata": {"name": "a"}}
+        )
+    assert location == (Reference("Pool", "", "a", "cilium.io"), None)
 
 
-async def test_the_inventory_is_written_as_talos_does_and_other_notes_stay() -> None:
+async def test_inventory_uses_talos_keys_and_keeps_other_entries() -> None:
     store = Store()
     async with store.client() as client:
         await inventory.write(client, add=[ROLE, HELLO])
-        assert store.objects[NOTES]["data"] == {
+        assert store.objects[INVENTORY]["data"] == {
             "_system__coredns_rbac.authorization.k8s.io_ClusterRole": "",
             "default_hello_there__ConfigMap": "",
         }
         assert await inventory.read(client) == {ROLE, HELLO}
-        store.objects[NOTES]["data"]["default_of-a-machine__Secret"] = ""
+        store.objects[INVENTORY]["data"]["default_of-a-machine__Secret"] = ""
         await inventory.write(client, remove=[ROLE])
         assert await inventory.read(client) == {HELLO, Reference("Secret", "default", "of-a-machine")}
 
@@ -60,22 +62,22 @@ def entry(manager: str, operation: str, *fields: str, **more: str) -> Json:
     return {
         "manager": manager,
         "operation": operation,
-        "fieldsV1": {"f:data": {f"f:{each}": {} for each in fields}},
+        "fieldsV1": {"f:data": {f"f:{name}": {} for name in fields}},
     } | more
 
 
-def test_what_talos_updated_counts_as_applied_and_what_others_did_stays_theirs() -> None:
-    found = {
+def test_only_talos_update_entries_are_merged_into_apply() -> None:
+    live = {
         "metadata": {"managedFields": [entry("talos", "Update", "a"), entry("talosctl-linux-amd64", "Update", "b")]}
     }
-    found["metadata"]["managedFields"] += [entry("talos", "Apply", "c"), entry("kubectl-edit", "Update", "d")]
-    theirs, ours = managers.united(found) or []
+    live["metadata"]["managedFields"] += [entry("talos", "Apply", "c"), entry("kubectl-edit", "Update", "d")]
+    theirs, ours = managers.united(live) or []
     assert theirs == entry("kubectl-edit", "Update", "d")
     assert ours["operation"] == "Apply" and set(ours["fieldsV1"]["f:data"]) == {"f:a", "f:b", "f:c"}
     assert managers.united({"metadata": {"managedFields": [theirs, ours]}}) is None
 
 
-def test_a_restart_or_a_status_makes_nobody_the_keeper_of_an_object() -> None:
+def test_rollout_restart_and_status_updates_are_not_ownership() -> None:
     entries = [
         entry("kubectl-rollout", "Update"),
         entry("kubelet", "Update", subresource="status"),
@@ -85,13 +87,13 @@ def test_a_restart_or_a_status_makes_nobody_the_keeper_of_an_object() -> None:
     assert managers.others({"metadata": {"managedFields": [*entries, entry("helm", "Update")]}}) == ["helm"]
 
 
-def test_a_conflict_says_who_has_which_fields() -> None:
-    said = 'conflict with "kubectl" with subresource "scale" using apps/v1'
-    error = KubernetesError("", 409, "", "Conflict", (Cause("FieldManagerConflict", ".spec.replicas", said),))
+def test_conflicts_are_grouped_by_field_manager() -> None:
+    message = 'conflict with "kubectl" with subresource "scale" using apps/v1'
+    error = KubernetesError("", 409, "", "Conflict", (Cause("FieldManagerConflict", ".spec.replicas", message),))
     assert managers.conflicts(error) == {"kubectl": [".spec.replicas"]}
 
 
-async def test_what_is_in_a_namespace_is_named_unless_kubernetes_makes_it_or_it_goes_along() -> None:
+async def test_namespace_content_ignores_builtin_and_owned_objects() -> None:
     store, root = Store(), "/api/v1/namespaces/web/configmaps"
     store.put("/api/v1/namespaces/web", "Namespace")
     store.put(f"{root}/kube-root-ca.crt", "ConfigMap")
@@ -102,23 +104,21 @@ async def test_what_is_in_a_namespace_is_named_unless_kubernetes_makes_it_or_it_
         assert await held(client, store.objects["/api/v1/namespaces/web"]) == "ConfigMap precious"
 
 
-def deployment(updated: int, available: int, seen: int = 2) -> Json:
-    status = {"observedGeneration": seen, "updatedReplicas": updated, "availableReplicas": available}
+def deployment(updated: int, available: int, observed: int = 2) -> Json:
+    status = {"observedGeneration": observed, "updatedReplicas": updated, "availableReplicas": available}
     return {"kind": "Deployment", "metadata": {"generation": 2}, "spec": {"replicas": 3}, "status": status}
 
 
 @pytest.mark.parametrize(
-    ("found", "down", "serves", "said"),
+    ("workload", "down", "serves", "expected"),
     [
         (deployment(3, 3), 0, True, ""),
-        (deployment(3, 3, seen=1), 0, False, "its change is not taken up yet"),
-        (deployment(1, 3), 0, False, "1 of 3 pods are new"),
+        (deployment(3, 3, observed=1), 0, False, "its controller has not observed the change yet"),
+        (deployment(1, 3), 0, False, "1 of 3 pods are updated"),
         (deployment(3, 2), 0, True, "2 of 3 pods are available"),
         (deployment(3, 2), 0, False, ""),
         (deployment(3, 2), 1, True, ""),
     ],
 )
-def test_a_rollout_waits_for_new_pods_as_far_as_there_are_nodes(
-    found: Json, down: int, serves: bool, said: str
-) -> None:
-    assert rollouts.rolls_out(found) and rollouts.behind(found, down=down, serves=serves) == said
+def test_rollout_status_allows_for_unavailable_nodes(workload: Json, down: int, serves: bool, expected: str) -> None:
+    assert rollouts.rolls_out(workload) and rollouts.behind(workload, down=down, serves=serves) == expected

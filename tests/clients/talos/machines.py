@@ -1,5 +1,5 @@
-# ruff: noqa: N802 - the names of the calls are the API's
-"""Machines in this process, over real TLS on loopback addresses, that say whatever a test sets."""
+# ruff: noqa: N802 - method names come from the gRPC service
+"""In-process fake Talos nodes, served over real TLS on loopback addresses. Tests set what they respond."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from google.protobuf.json_format import ParseDict
 from grpclib.const import Handler, Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Server
-from talos_stacks.clients.talos.gen.cosi_grpc import StateBase
-from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceBase
 
 from talos_stacks.clients.talos import Credentials, tls
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, kubernetes_pb2, machine_pb2, resources_pb2
+from talos_stacks.clients.talos.gen.cosi_grpc import StateBase
+from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceBase
 from talos_stacks.clients.talos.pool import Ports
 from tests.clients.talos.pki import Authority, Pair
 
@@ -35,14 +35,14 @@ _POD = {"metadata": {"annotations": {"talos.dev/config-version": "1"}}, "spec": 
 
 @dataclass
 class Etcd:
-    """The members as everybody sees them: id to (host name, learner)."""
+    """The etcd member list that nodes share: (hostname, is learner) by member ID."""
 
     members: dict[int, tuple[str, bool]] = field(default_factory=dict)
 
 
 @dataclass
 class FakeMachine:
-    """What one machine says. ``before`` runs at every call with its name and may change, hang or raise."""
+    """The state of one fake node. ``before`` gets the name of every call, and may change the state, hang or raise."""
 
     name: str
     address: str
@@ -52,7 +52,7 @@ class FakeMachine:
     services: dict[str, tuple[str, bool]] = field(
         default_factory=lambda: {"etcd": ("Running", True), "kubelet": ("Running", True)}
     )
-    service_message: str = "so it says"
+    service_message: str = "health message"
     readyz: int = 200
     synced: bool = True
     etcd_data: bool = False
@@ -150,8 +150,8 @@ class _Machine(MachineServiceBase):
     async def ApplyConfiguration(self, stream: Any) -> None:
         request = await stream.recv_message()
         self._machine.applied.append(request)
-        answer = machine_pb2.ApplyConfiguration(mode=request.mode, mode_details="applied", warnings=["mind this"])
-        await stream.send_message(machine_pb2.ApplyConfigurationResponse(messages=[answer]))
+        response = machine_pb2.ApplyConfiguration(mode=request.mode, mode_details="applied", warnings=["mind this"])
+        await stream.send_message(machine_pb2.ApplyConfigurationResponse(messages=[response]))
 
     async def Bootstrap(self, stream: Any) -> None:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
@@ -173,7 +173,7 @@ class _Machine(MachineServiceBase):
             raise GRPCError(Status.UNAVAILABLE, "etcd stopped")
 
 
-_Machine.__abstractmethods__ = frozenset()  # the other calls fail, as they should here
+_Machine.__abstractmethods__ = frozenset()  # the other calls are unimplemented on purpose
 
 
 class _State(StateBase):
@@ -214,7 +214,7 @@ _State.__abstractmethods__ = frozenset()
 
 
 class _Watched:
-    """A service whose calls are written down first."""
+    """Wraps a service to record each call and run the ``before`` hook."""
 
     def __init__(self, machine: FakeMachine, service: Any) -> None:
         self._machine = machine
@@ -238,7 +238,7 @@ class _Watched:
 
 @dataclass
 class FakeCluster:
-    """Machines under one CA, and what a caller needs to reach them."""
+    """Fake nodes that share a CA, with the credentials and ports to reach them."""
 
     authority: Authority
     credentials: Credentials
@@ -249,9 +249,9 @@ class FakeCluster:
 
 @asynccontextmanager
 async def cluster(size: int = 3, *, network: str = "127.7.0") -> AsyncIterator[FakeCluster]:
-    """Run ``size`` control planes on addresses of their own and the same two free ports."""
+    """Run ``size`` control planes, each on its own address and all on the same two free ports."""
     authority, kubernetes = Authority(), Authority("kubernetes")
-    person = authority.client()
+    admin = authority.client()
     etcd = Etcd()
     machines = [FakeMachine(f"cp-{n}", f"{network}.{n}", etcd, member_id=0xA0 + n) for n in range(1, size + 1)]
     etcd.members = {machine.member_id: (machine.name, False) for machine in machines}
@@ -263,7 +263,7 @@ async def cluster(size: int = 3, *, network: str = "127.7.0") -> AsyncIterator[F
             talos_port = await stack.enter_async_context(serve_talos(machine, context, talos_port))
             context = server_context(kubernetes, kubernetes.server(machine.address))
             kubernetes_port = await stack.enter_async_context(serve_kubernetes(machine, context, kubernetes_port))
-        credentials = Credentials(authority.pem, person.crt, person.key)
+        credentials = Credentials(authority.pem, admin.crt, admin.key)
         yield FakeCluster(authority, credentials, etcd, machines, Ports(talos_port, kubernetes_port))
 
 
@@ -281,7 +281,7 @@ async def serve_talos(machine: FakeMachine, context: ssl.SSLContext, port: int =
 
 @asynccontextmanager
 async def serve_kubernetes(machine: FakeMachine, context: ssl.SSLContext, port: int = 0) -> AsyncIterator[int]:
-    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         request = await reader.readuntil(b"\r\n\r\n")
         status, body = (
             machine.readyz,
@@ -293,7 +293,7 @@ async def serve_kubernetes(machine: FakeMachine, context: ssl.SSLContext, port: 
         await writer.drain()
         writer.close()
 
-    server = await asyncio.start_server(answer, machine.address, port, ssl=context)
+    server = await asyncio.start_server(handle, machine.address, port, ssl=context)
     async with server:
         yield server.sockets[0].getsockname()[1]
 
@@ -309,7 +309,7 @@ def _mirror_pod(machine):
 
 
 def server_context(authority: Authority | None, pair: Pair) -> ssl.SSLContext:
-    """Return a machine's context; without an authority it asks for no client certificate, as in maintenance mode."""
+    """Return a server context. Without a CA it requests no client certificate, as in maintenance mode."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.set_alpn_protocols(["h2", "http/1.1"])
     tls.load_identity(context, pair.crt, pair.key)

@@ -1,4 +1,4 @@
-"""Certificates as Talos makes them: Ed25519, keys under Talos's own PEM header."""
+"""Test certificates in Talos's format: Ed25519, with Talos's PEM header for keys."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -20,21 +20,21 @@ class Pair:
 
 
 class Authority:
-    """A CA that signs for addresses and for people."""
+    """A CA that issues server and client certificates."""
 
     def __init__(self, name: str = "talos") -> None:
         self._pair = new_authority(Ed25519PrivateKey.generate(), datetime.now(UTC) - _DAY, name)
         self.pem = self._pair.crt.encode()
 
     def server(self, *addresses: str, age: timedelta = timedelta()) -> Pair:
-        """Return the certificate of a machine with these addresses, made ``age`` ago for two days."""
-        return self._issued("machine", addresses, age)
+        """Issue a server certificate that is valid from one day before to one day after ``age`` ago."""
+        return self._issue("machine", addresses, age)
 
     def client(self) -> Pair:
-        """Return the certificate of an administrator."""
-        return self._issued("os:admin", (), timedelta())
+        """Issue an os:admin client certificate."""
+        return self._issue("os:admin", (), timedelta())
 
-    def _issued(self, organization: str, hosts: Sequence[str], age: timedelta) -> Pair:
+    def _issue(self, organization: str, hosts: Sequence[str], age: timedelta) -> Pair:
         key, begin, usage = Ed25519PrivateKey.generate(), datetime.now(UTC) - age - _DAY, SERVER if hosts else CLIENT
-        made = issue(self._pair, key, named(organization), [usage], now=begin, lifetime=2 * _DAY, hosts=hosts)
-        return Pair(made.crt.encode(), made.key.encode())
+        pair = issue(self._pair, key, named(organization), [usage], now=begin, lifetime=2 * _DAY, hosts=hosts)
+        return Pair(pair.crt.encode(), pair.key.encode())

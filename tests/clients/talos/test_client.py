@@ -16,7 +16,7 @@ def client(cluster: FakeCluster, **options: object) -> Client:
     return Client(machine.address, options.pop("credentials", cluster.credentials), **options)  # type: ignore[arg-type]
 
 
-async def test_answers_come_as_values() -> None:
+async def test_responses_are_decoded_to_typed_values() -> None:
     async with machines.cluster(1) as cluster, client(cluster) as machine:
         version = await machine.version()
         assert (version.tag, version.arch, version.platform) == ("v1.13.9", "amd64", "metal")
@@ -31,7 +31,7 @@ async def test_answers_come_as_values() -> None:
         assert cluster.machines[0].applied[0].dry_run
 
 
-async def test_the_configuration_of_a_machine_comes_as_text() -> None:
+async def test_machine_config_is_returned_as_text() -> None:
     async with machines.cluster(1) as cluster, client(cluster) as machine:
         with pytest.raises(TalosError) as caught:
             await machine.machine_configuration()
@@ -39,11 +39,11 @@ async def test_the_configuration_of_a_machine_comes_as_text() -> None:
         cluster.machines[0].configuration = b"machine: {type: worker}\n"
         assert await machine.machine_configuration() == "machine: {type: worker}\n"
         cluster.machines[0].configuration = b"\xff\xfe"
-        with pytest.raises(TalosError, match="its machine configuration cannot be read"):
+        with pytest.raises(TalosError, match="cannot decode the machine config"):
             await machine.machine_configuration()
 
 
-async def test_a_call_can_be_relayed_and_the_error_of_the_other_machine_is_raised() -> None:
+async def test_proxied_call_raises_the_target_nodes_error() -> None:
     async with machines.cluster(1) as cluster, client(cluster, relay_to="gone", name=None) as machine:
         with pytest.raises(TalosError) as caught:
             await machine.hostname()
@@ -51,7 +51,7 @@ async def test_a_call_can_be_relayed_and_the_error_of_the_other_machine_is_raise
         assert (caught.value.node, caught.value.code) == ("gone", Code.UNAVAILABLE)
 
 
-async def test_a_machine_in_maintenance_mode_answers_without_credentials_and_is_refused_with_them() -> None:
+async def test_maintenance_mode_works_only_without_credentials() -> None:
     async with machines.cluster(1) as cluster:
         machine = cluster.machines[0]
         pair = Authority("maintenance").server(machine.address)
@@ -62,58 +62,58 @@ async def test_a_machine_in_maintenance_mode_answers_without_credentials_and_is_
                 with pytest.raises(TalosError) as caught:
                     await secure.version()
         assert caught.value.code is Code.UNAUTHENTICATED
-        assert "it is in maintenance mode or belongs to another cluster" in str(caught.value)
+        assert "the node is in maintenance mode or belongs to another cluster" in str(caught.value)
 
 
-async def test_a_configured_machine_says_so_to_a_client_without_credentials() -> None:
+async def test_configured_node_rejects_client_without_credentials() -> None:
     async with machines.cluster(1) as cluster, client(cluster, credentials=None) as insecure:
-        with pytest.raises(TalosError, match="it is configured already: use the credentials of its cluster"):
+        with pytest.raises(TalosError, match="the node is already configured: use its cluster's credentials"):
             await insecure.version()
 
 
-async def test_credentials_of_another_cluster_are_refused() -> None:
+async def test_credentials_of_another_cluster_are_rejected() -> None:
     other = Authority()
-    person = other.client()
+    admin = other.client()
     async with machines.cluster(1) as cluster:
-        stranger = Credentials(cluster.authority.pem, person.crt, person.key)
-        async with client(cluster, credentials=stranger) as machine:
-            with pytest.raises(TalosError, match="it does not take these credentials"):
+        foreign = Credentials(cluster.authority.pem, admin.crt, admin.key)
+        async with client(cluster, credentials=foreign) as machine:
+            with pytest.raises(TalosError, match="the node does not accept these credentials"):
                 await machine.version()
 
 
 @pytest.mark.parametrize(
-    ("address", "age", "cure"),
+    ("address", "age", "hint"),
     [
-        ("127.7.0.99", 0, "name the address in machine.certSANs"),
-        ("127.7.0.1", 5, "compare the machine's clock with the one here"),
-        ("127.7.0.1", -5, "compare the machine's clock with the one here"),
+        ("127.7.0.99", 0, "add the address to machine.certSANs"),
+        ("127.7.0.1", 5, "compare the node's clock with the local clock"),
+        ("127.7.0.1", -5, "compare the node's clock with the local clock"),
     ],
 )
-async def test_the_certificate_must_be_of_this_address_and_of_today(address: str, age: int, cure: str) -> None:
+async def test_server_certificate_must_match_address_and_time(address: str, age: int, hint: str) -> None:
     async with machines.cluster(1) as cluster:
         pair = cluster.authority.server(address, age=datetime.timedelta(days=age))
         context = machines.server_context(cluster.authority, pair)
         async with machines.serve_talos(cluster.machines[0], context) as port, client(cluster, port=port) as machine:
-            with pytest.raises(TalosError, match=cure) as caught:
+            with pytest.raises(TalosError, match=hint) as caught:
                 await machine.version()
     assert caught.value.code is Code.UNAUTHENTICATED
 
 
-async def test_a_refused_connection_says_where_to_look() -> None:
+async def test_refused_connection_has_a_hint() -> None:
     async with machines.cluster(1) as cluster, client(cluster, port=1) as machine:
         with pytest.raises(
-            TalosError, match=r"no connection to 127\.7\.0\.1:.*check on its console that it is on"
+            TalosError, match=r"no connection to 127\.7\.0\.1:.*check that the machine is powered on"
         ) as caught:
             await machine.version()
     assert caught.value.refused
 
 
-async def test_a_call_that_hangs_ends_at_its_deadline_and_the_next_one_connects_anew() -> None:
+async def test_client_reconnects_after_a_call_times_out() -> None:
     async with machines.cluster(1) as cluster, client(cluster, timeout=60.0) as machine:
         await machine.version()
         forever, machine._timeout = asyncio.Event(), 0.1
         cluster.machines[0].before = lambda call: forever.wait()
-        with pytest.raises(TalosError, match=r"no answer from 127\.7\.0\.1:\d+ within 0.1 s") as caught:
+        with pytest.raises(TalosError, match=r"no response from 127\.7\.0\.1:\d+ within 0.1 s") as caught:
             await machine.version()
         assert caught.value.code is Code.DEADLINE_EXCEEDED
         cluster.machines[0].before = lambda call: None
@@ -121,7 +121,7 @@ async def test_a_call_that_hangs_ends_at_its_deadline_and_the_next_one_connects_
         assert (await machine.version()).tag == "v1.13.9"
 
 
-async def test_a_machine_that_accepts_and_says_nothing_ends_at_the_deadline() -> None:
+async def test_stalled_tls_handshake_times_out() -> None:
     async with machines.cluster(1) as cluster:
         done = asyncio.Event()
 
@@ -138,23 +138,23 @@ async def test_a_machine_that_accepts_and_says_nothing_ends_at_the_deadline() ->
     assert caught.value.code is Code.DEADLINE_EXCEEDED
 
 
-async def test_a_dropped_call_fails_and_the_client_goes_on() -> None:
+async def test_client_stays_usable_after_a_dropped_call() -> None:
     async with machines.cluster(1) as cluster, client(cluster) as machine:
         with pytest.raises(TalosError, match="closed the connection during the call"):
             await machine.reboot()
         assert (await machine.version()).tag == "v1.13.9"
 
 
-async def test_a_status_of_the_machine_keeps_its_code_and_text() -> None:
+async def test_grpc_error_keeps_its_code_and_message() -> None:
     async with machines.cluster(1) as cluster, client(cluster) as machine:
         with pytest.raises(TalosError) as caught:
             await machine.bootstrap()
     assert str(caught.value) == "cp-1: etcd data directory is not empty (ALREADY_EXISTS)"
 
 
-async def test_an_empty_answer_and_a_broken_archive_are_errors_of_the_machine() -> None:
+async def test_empty_response_and_broken_archive_raise_talos_error() -> None:
     async with machines.cluster(1) as cluster, client(cluster) as machine:
-        with pytest.raises(TalosError, match="its answer is empty"):
+        with pytest.raises(TalosError, match="the response is empty"):
             await machine.reset()
         for broken in (
             b"",
@@ -163,37 +163,37 @@ async def test_an_empty_answer_and_a_broken_archive_are_errors_of_the_machine() 
             cluster.machines[0].kubeconfig[:60],
         ):
             cluster.machines[0].kubeconfig = broken
-            with pytest.raises(TalosError, match="its kubeconfig is not an archive with a file kubeconfig"):
+            with pytest.raises(TalosError, match="the Kubeconfig response is not an archive with a kubeconfig"):
                 await machine.kubeconfig()
 
 
-async def test_a_stream_that_breaks_gives_what_came_and_then_the_error() -> None:
-    got: list[bytes] = []
+async def test_broken_stream_yields_received_data_then_raises() -> None:
+    chunks: list[bytes] = []
     async with machines.cluster(1) as cluster, client(cluster) as machine:
         with pytest.raises(TalosError, match="etcd stopped"):
             async for chunk in machine.etcd_snapshot():
-                got.append(chunk)
-    assert got == [b"first"]
+                chunks.append(chunk)
+    assert chunks == [b"first"]
 
 
-async def test_a_cancelled_call_is_cancelled() -> None:
-    asked, forever = asyncio.Event(), asyncio.Event()
+async def test_cancellation_reaches_the_caller() -> None:
+    called, forever = asyncio.Event(), asyncio.Event()
 
     async def hang() -> None:
-        asked.set()
+        called.set()
         await forever.wait()
 
     async with machines.cluster(1) as cluster, client(cluster) as machine:
         cluster.machines[0].before = lambda call: hang()
         task = asyncio.create_task(machine.version())
-        await asked.wait()
+        await called.wait()
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task
 
 
 @pytest.mark.parametrize(
-    ("text", "shown"),
+    ("text", "expected"),
     [
         ("key -----BEGIN X-----\nabc\n-----END X----- end", "key [redacted] end"),
         ("cut -----BEGIN EC PRIVATE KEY-----\nabc", "cut [redacted]"),
@@ -205,5 +205,5 @@ async def test_a_cancelled_call_is_cancelled() -> None:
         ("installer/" + "0a" * 32, "installer/" + "0a" * 32),
     ],
 )
-def test_what_looks_like_a_secret_is_taken_out_of_a_machines_text(text: str, shown: str) -> None:
-    assert redact(text) == shown
+def test_secrets_are_redacted_from_node_messages(text: str, expected: str) -> None:
+    assert redact(text) == expected

@@ -43,7 +43,7 @@ def worker(log, changed):
     return Machine(log.format("k8s.KubeletSpecController"), KubeletConfigs=configs, KubeletSpecs=specs)
 
 
-async def test_kubelet_setting_that_talos_cannot_render_fails_the_gate_at_once():
+async def test_unrenderable_kubelet_setting_fails_the_gate_immediately():
     unmet = await kubelet.outdated(worker(STARTING + FAILED, FAILED_AT - 2), KUBELET)
     assert unmet.final
     assert unmet.seen.startswith("Talos cannot render the kubelet's settings: error creating kubelet configuration")
@@ -55,7 +55,7 @@ async def test_revert_waits_until_the_failed_controller_has_restarted():
     assert await kubelet.outdated(worker(FAILED + STARTING, FAILED_AT + 5), KUBELET) is None
 
 
-async def test_change_that_leaves_the_kubelet_spec_as_it_is_passes():
+async def test_change_without_effect_on_the_kubelet_spec_passes():
     log = FAILED.format("k8s.ManifestApplyController").replace("{", "{{").replace("}", "}}")
     assert await kubelet.outdated(worker(log, FAILED_AT - 2), KUBELET) is None
 
@@ -95,12 +95,12 @@ def control_plane(controller, changed_kind, changed_id):
         ("k8s.RenderConfigsStaticPodController", "AuditPolicyConfigs", "audit-policy", "files of the control plane"),
     ],
 )
-async def test_control_plane_setting_that_talos_cannot_render_fails_the_gate_at_once(controller, kind, name, what):
+async def test_unrenderable_control_plane_setting_fails_the_gate_immediately(controller, kind, name, what):
     unmet = await desired_pods(control_plane(controller, kind, name))
     assert unmet.final
     assert unmet.seen.startswith(f"Talos cannot render the new configuration {what}: error")
 
 
-async def test_pod_is_compared_with_the_final_resource_where_there_is_one():
+async def test_pod_is_compared_with_the_final_resource_if_present():
     pods = await desired_pods(control_plane("k8s.OtherController", "SchedulerConfigs", "kube-scheduler"))
     assert [pod.name for pod in pods] == ["kube-apiserver", "kube-scheduler"]

@@ -24,7 +24,7 @@ async def test_small_messages_arrive_in_batches(monkeypatch):
         batches = [batch async for batch in machine.etcd_snapshot()]
     assert b"".join(batches) == sent
     assert len(batches) == 4 and max(map(len, batches)) <= BATCH
-    assert len(tasks) < 10, "a thousand messages need no task each"
+    assert len(tasks) < 10, "a thousand messages must not need one task each"
 
 
 async def test_backlog_of_a_slow_reader_stays_within_the_flow_control_window():

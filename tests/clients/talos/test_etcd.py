@@ -1,4 +1,4 @@
-"""What control planes say of etcd."""
+"""Detecting an existing etcd, and waiting for the quorum check."""
 
 import asyncio
 
@@ -13,11 +13,11 @@ from talos_stacks.clients.talos.quorum import Decision, Step
 from tests.clients.talos import machines
 from tests.clients.talos.machines import FakeCluster, FakeMachine
 from tests.clients.talos.pki import Authority
-from tests.clients.talos.test_conditions import ONE_LOOK, patience
+from tests.clients.talos.test_conditions import ONE_POLL, patience
 
 
 def down(call: str) -> None:
-    raise GRPCError(Status.UNAVAILABLE, "down for today")
+    raise GRPCError(Status.UNAVAILABLE, "node is down")
 
 
 async def existence(cluster: FakeCluster, **options: object) -> Existence:
@@ -35,23 +35,23 @@ async def may_go_down(cluster: FakeCluster, machine: FakeMachine, **options: obj
     )
 
 
-async def test_etcd_exists_where_any_machine_runs_it_whatever_the_others_do() -> None:
+async def test_etcd_exists_if_any_node_runs_it() -> None:
     async with machines.cluster() as cluster:
         forever = asyncio.Event()
         cluster.machines[0].before = lambda call: forever.wait()
         cluster.machines[1].services["etcd"] = ("Preparing", False)
-        found = await existence(cluster)
-        assert found.where is cluster.machines[2] and found.yes is True
+        result = await existence(cluster)
+        assert result.where is cluster.machines[2] and result.yes is True
 
 
-async def test_etcd_exists_where_its_data_is_although_it_does_not_run() -> None:
+async def test_etcd_exists_if_a_stopped_member_has_data() -> None:
     async with machines.cluster(1) as cluster:
         cluster.machines[0].services["etcd"] = ("Failed", False)
         cluster.machines[0].etcd_data = True
         assert (await existence(cluster)).yes is True
 
 
-async def test_there_is_no_etcd_where_all_are_in_maintenance_mode_or_wait_for_a_bootstrap_without_data() -> None:
+async def test_no_etcd_if_all_nodes_are_unconfigured_or_unbootstrapped() -> None:
     async with machines.cluster(2) as cluster:
         preparing, fresh = cluster.machines
         preparing.services["etcd"] = ("Preparing", False)
@@ -62,7 +62,7 @@ async def test_there_is_no_etcd_where_all_are_in_maintenance_mode_or_wait_for_a_
 
 
 @pytest.mark.parametrize("kind", ["refuses", "hangs", "another cluster", "boots", "waits"])
-async def test_a_machine_that_does_not_say_could_have_etcd_so_nobody_says_no(kind: str) -> None:
+async def test_one_node_in_unknown_state_makes_existence_unknown(kind: str) -> None:
     async with machines.cluster() as cluster:
         for machine in cluster.machines:
             machine.services["etcd"] = ("Preparing", False)
@@ -80,13 +80,13 @@ async def test_a_machine_that_does_not_say_could_have_etcd_so_nobody_says_no(kin
         context = machines.server_context(other, other.server(quiet.address))
         where = quiet if kind == "another cluster" else FakeMachine("else", "127.7.0.10", cluster.etcd, 1)
         async with machines.serve_talos(where, context, cluster.ports.talos if where is quiet else 0):
-            found = await existence(cluster, timeout=2.0, call_timeout=0.2, attempts=1)
-        assert found.yes is None
-        unknown = next(error for error in found.unknown if error.node.startswith("cp-2 (127.7.0."))
-        assert "it to say whether it has etcd, because a second bootstrap could split" in str(unknown)
+            result = await existence(cluster, timeout=2.0, call_timeout=0.2, attempts=1)
+        assert result.yes is None
+        unknown = next(error for error in result.unknown if error.node.startswith("cp-2 (127.7.0."))
+        assert "the node to report its etcd state, since a second bootstrap could split" in str(unknown)
 
 
-async def test_a_machine_that_still_boots_is_waited_for() -> None:
+async def test_existence_check_waits_for_a_booting_node() -> None:
     async with machines.cluster(1) as cluster:
         machine = cluster.machines[0]
         del machine.services["etcd"]
@@ -99,48 +99,48 @@ async def test_a_machine_that_still_boots_is_waited_for() -> None:
         assert (await existence(cluster)).yes is False
 
 
-async def test_one_of_three_may_go_down_and_one_of_two_not_at_once() -> None:
+async def test_one_of_three_may_reboot_but_not_one_of_two() -> None:
     async with machines.cluster() as cluster:
         assert (await may_go_down(cluster, cluster.machines[0])).yes
     async with machines.cluster(2) as cluster:
-        with pytest.raises(NotReady, match=r"etcd has 2 voters \(cp-1, cp-2\), 2 up, a majority of 2 is 2"):
+        with pytest.raises(NotReady, match=r"etcd has 2 voters \(cp-1, cp-2\), 2 up, quorum is 2 of 2"):
             await may_go_down(cluster, cluster.machines[0], timeout=600)
 
 
-async def test_a_control_plane_that_was_removed_from_etcd_keeps_the_other_two_up() -> None:
+async def test_removed_member_blocks_rebooting_the_other_two() -> None:
     async with machines.cluster() as cluster:
         del cluster.etcd.members[0xA3]
         cluster.machines[2].services["etcd"] = ("Waiting", False)
-        with pytest.raises(NotReady, match=r"do not vote: cp-3 \(etcd is Waiting.*get cp-3 to vote first") as caught:
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_LOOK)
+        with pytest.raises(NotReady, match=r"not voters: cp-3 \(etcd is Waiting.*make cp-3 a voter first") as caught:
+            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
         assert "remove-member" not in str(caught.value)
         assert (await may_go_down(cluster, cluster.machines[2])).yes
 
 
-async def test_a_member_that_is_no_control_plane_of_the_file_is_asked_before_anything_is_said_of_it() -> None:
+async def test_unknown_member_is_probed_before_suggesting_removal() -> None:
     async with machines.cluster(3) as cluster:
-        stranger = cluster.machines.pop()
-        with pytest.raises(NotReady, match=r"there is also cp-3 at 127.7.0.3 .* and answers") as caught:
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_LOOK)
+        unknown = cluster.machines.pop()
+        with pytest.raises(NotReady, match=r"unknown member cp-3 at 127.7.0.3 .* and responds") as caught:
+            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
         assert "remove-member" not in str(caught.value) and "put it back into the stack file" in str(caught.value)
-        stranger.before = down
-        with pytest.raises(NotReady, match=r"does not answer \(down for today\).*etcd remove-member 00000000000000a3"):
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_LOOK)
+        unknown.before = down
+        with pytest.raises(NotReady, match=r"does not respond \(node is down\).*etcd remove-member 00000000000000a3"):
+            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
 
 
-async def test_a_member_at_the_old_address_of_a_control_plane_is_told_from_one_that_was_taken_out() -> None:
+async def test_changed_control_plane_address_gets_its_own_hint() -> None:
     async with machines.cluster(3) as cluster:
         cluster.machines[2] = FakeMachine("cp-3", "127.7.0.9", cluster.etcd, 0xA3)
-        with pytest.raises(NotReady, match=r"an address is the identity of a machine: put 127\.7\.0\.3 back") as caught:
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_LOOK)
+        with pytest.raises(NotReady, match=r"a node is identified by its address: put 127\.7\.0\.3 back") as caught:
+            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
         assert "remove-member" not in str(caught.value)
 
 
-async def test_a_member_that_is_down_beside_others_has_time_to_come_up_before_its_change() -> None:
+async def test_down_member_gets_time_to_recover_when_others_are_down() -> None:
     async with machines.cluster() as cluster:
         _, second, third = cluster.machines
         second.services["etcd"] = third.services["etcd"] = ("Failed", False)
-        with pytest.raises(NotReady, match="no member runs on it"):
-            await may_go_down(cluster, third, pace=ONE_LOOK)
+        with pytest.raises(NotReady, match="etcd is not running on cp-3"):
+            await may_go_down(cluster, third, pace=ONE_POLL)
         decision = await may_go_down(cluster, third, timeout=8.0, pace=Pace(0.5, 1.0, 0.5))
         assert decision.yes and decision.while_down

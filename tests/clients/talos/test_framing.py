@@ -1,4 +1,4 @@
-"""Merging HTTP/2 frames and splitting gRPC messages, wherever the network cuts the bytes."""
+"""Merging HTTP/2 frames and splitting gRPC messages, however the network fragments the bytes."""
 
 import itertools
 

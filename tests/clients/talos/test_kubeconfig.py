@@ -4,18 +4,17 @@ import asyncio
 
 import pytest
 
-from talos_stacks.clients.talos import Code, TalosError, kubernetes
-from talos_stacks.clients.talos import decode as answers
+from talos_stacks.clients.talos import Code, TalosError, decode, kubernetes
 from talos_stacks.clients.talos.pool import Fleet
 from tests.clients.talos import machines
 
 
 @pytest.fixture(autouse=True)
-def every_answer_is_late(monkeypatch):
+def every_response_is_late(monkeypatch):
     monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
 
 
-def fleet_of(cluster, call_timeout=10):
+def pool_for(cluster, call_timeout=10):
     return Fleet(cluster.credentials, ports=cluster.ports, call_timeout=call_timeout, attempts=1)
 
 
@@ -25,9 +24,9 @@ async def is_ready(fleet, machine):
 
 
 async def test_the_stored_kubeconfig_is_used_while_talos_generates_a_key():
-    async with machines.cluster(1) as cluster, fleet_of(cluster) as fleet:
+    async with machines.cluster(1) as cluster, pool_for(cluster) as fleet:
         (machine,) = cluster.machines
-        machine.stored_kubeconfig = answers.kubeconfig(machine.kubeconfig)
+        machine.stored_kubeconfig = decode.kubeconfig(machine.kubeconfig)
         generating = asyncio.Event()
 
         async def generate_forever():
@@ -43,7 +42,7 @@ async def test_the_stored_kubeconfig_is_used_while_talos_generates_a_key():
 
 
 async def test_a_late_kubeconfig_is_awaited_if_none_is_stored():
-    async with machines.cluster(1) as cluster, fleet_of(cluster) as fleet:
+    async with machines.cluster(1) as cluster, pool_for(cluster) as fleet:
         (machine,) = cluster.machines
         queried = asyncio.Event()
         machine.before = lambda call: queried.wait() if call == "Kubeconfig" else queried.set()
@@ -52,8 +51,8 @@ async def test_a_late_kubeconfig_is_awaited_if_none_is_stored():
         assert sorted(machine.calls) == ["Get", "Kubeconfig"]
 
 
-async def test_a_machine_that_answers_neither_call_times_out():
-    async with machines.cluster(1) as cluster, fleet_of(cluster, call_timeout=1) as fleet:
+async def test_node_that_responds_to_neither_call_times_out():
+    async with machines.cluster(1) as cluster, pool_for(cluster, call_timeout=1) as fleet:
         (machine,) = cluster.machines
         machine.before = lambda _: asyncio.Event().wait()
 

@@ -1,4 +1,4 @@
-"""Which manifests a configuration names, in the form of either generation."""
+"""Reading the declared manifests from v1alpha1 and multi-document machine configs."""
 
 from talos_stacks.clients.talos.manifests import declared, name_of, objects_of
 
@@ -16,21 +16,21 @@ NEWER = """
 """
 
 
-def test_every_manifest_has_the_name_under_which_machines_list_it() -> None:
+def test_manifests_are_named_as_talos_lists_them() -> None:
     urls = ("https://a.example/a.yaml", "https://cni.example/a.yaml", "https://ccm.example/a.yaml")
     assert declared(OLDER).manifests == {"hello": "kind: ConfigMap", **{url: url for url in urls}}
     assert declared(NEWER).manifests == {"hello": "kind: ConfigMap", "a": "https://a.example/a.yaml"}
     assert name_of("99-https://a-b.example") == "https://a-b.example"
 
 
-def test_what_decides_about_talos_s_own_manifests_is_told_from_the_rest() -> None:
+def test_settings_change_only_with_builtin_manifest_inputs() -> None:
     before = declared(OLDER).settings
     assert declared(OLDER + "  apiServer: {extraArgs: {v: '2'}}\n").settings == before
     assert declared(OLDER + "  proxy: {disabled: true}\n").settings != before
     assert declared(OLDER + "---\n{kind: KubeProxyConfig, enabled: false}\n").settings != before
 
 
-def test_objects_are_named_as_people_do_and_a_text_that_is_none_has_none() -> None:
+def test_object_names_are_listed_and_invalid_yaml_has_none() -> None:
     several = "{kind: List, items: [{kind: Secret, metadata: {name: a, namespace: b}}]}"
     assert objects_of(f"{several}\n---\n{{kind: Namespace, metadata: {{name: b}}}}\n") == ["Secret b/a", "Namespace b"]
     assert objects_of("a: [") == objects_of("text") == []

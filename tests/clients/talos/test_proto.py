@@ -1,4 +1,4 @@
-"""The committed generated files, and the names and numbers that must be Talos's."""
+"""The generated code is current, and its service names and field numbers match Talos."""
 
 from pathlib import Path
 
@@ -6,16 +6,16 @@ from talos_stacks.clients.talos.gen import cluster_pb2, cosi_pb2, image_pb2, lif
 from talos_stacks.clients.talos.proto.__main__ import GENERATED, generate
 
 
-def test_the_committed_files_are_what_the_protos_generate(tmp_path: Path) -> None:
-    made = {file.name: file.read_bytes() for file in generate(tmp_path)}
+def test_generated_files_are_up_to_date(tmp_path: Path) -> None:
+    generated = {file.name: file.read_bytes() for file in generate(tmp_path)}
     committed = {file.name: file.read_bytes() for file in GENERATED.iterdir() if file.suffix in {".py", ".pyi"}}
     del committed["__init__.py"]
-    assert made.keys() == committed.keys(), "run `make proto`"
-    for name, content in made.items():
+    assert generated.keys() == committed.keys(), "run `make proto`"
+    for name, content in generated.items():
         assert committed[name] == content, f"talos_stacks/clients/talos/gen/{name} is out of date; run `make proto`"
 
 
-def test_the_services_have_the_names_talos_serves_them_under() -> None:
+def test_service_names_match_talos() -> None:
     modules = (machine_pb2, lifecycle_pb2, image_pb2, storage_pb2, cluster_pb2, cosi_pb2)
     services = {service.full_name for module in modules for service in module.DESCRIPTOR.services_by_name.values()}
     assert services == {
@@ -28,7 +28,7 @@ def test_the_services_have_the_names_talos_serves_them_under() -> None:
     }
 
 
-def test_a_message_has_the_bytes_talos_reads() -> None:
+def test_wire_format_matches_talos() -> None:
     request = machine_pb2.ApplyConfigurationRequest(
         data=b"x", mode=machine_pb2.ApplyConfigurationRequest.STAGED, dry_run=True
     )

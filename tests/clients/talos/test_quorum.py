@@ -1,4 +1,4 @@
-"""The arithmetic of the quorum: against a plain model of it, and against the lab's invariants."""
+"""The quorum check, compared with an independent model and with the simulator's invariants."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,18 +20,18 @@ from tests.fuzz.profile import examples
 
 @dataclass(frozen=True)
 class Node:
-    """The truth about one machine, and what can be known of it."""
+    """The true state of a node, and how much of it can be observed."""
 
     name: str
     member: str  # voter, learner or none
-    up: bool  # its member works
+    up: bool  # its member is healthy
     in_file: bool
-    says: bool  # it answers when it is asked
-    stale: bool  # its list has one member too many
+    responds: bool
+    stale: bool  # its member list has an extra member
 
 
 def voter(name: str, **known: Any) -> Node:
-    return Node(name, **{"member": "voter", "up": True, "in_file": True, "says": True, "stale": False, **known})
+    return Node(name, **{"member": "voter", "up": True, "in_file": True, "responds": True, "stale": False, **known})
 
 
 State = list[Node]
@@ -42,50 +42,52 @@ def member(index: int, learner: bool = False) -> EtcdMember:
 
 
 def views(state: State) -> list[View]:
-    """What a run would see: every control plane of the file is asked, and every member that is none."""
+    """Return the views that an update would collect from the control planes and the unknown members."""
     members = tuple(
         member(index, node.member == "learner") for index, node in enumerate(state) if node.member != "none"
     )
-    seen = []
+    observed = []
     for index, node in enumerate(state):
         common: dict[str, Any] = {"name": node.name, "address": f"10.0.0.{index}", "in_file": node.in_file}
-        if not node.says:
-            seen.append(View(**common, up=None, answers=False, said="no answer"))
+        if not node.responds:
+            observed.append(View(**common, up=None, answers=False, said="no answer"))
         elif node.up and node.member != "none":
             own = (*members, member(99)) if node.stale else members
-            seen.append(View(**common, up=True, members=own, member_id=index + 1))
+            observed.append(View(**common, up=True, members=own, member_id=index + 1))
         else:
-            seen.append(View(**common, up=False, said="etcd is Waiting"))
-    return [view for view, node in zip(seen, state, strict=True) if node.in_file or node.member != "none"]
+            observed.append(View(**common, up=False, said="etcd is Waiting"))
+    return [view for view, node in zip(observed, state, strict=True) if node.in_file or node.member != "none"]
 
 
 def model(step: Step, own: Node, state: State, accept: bool) -> bool:
-    """Say the same in other words: by what a person knows who walks from machine to machine."""
-    if step is Step.GOES_DOWN and own.says and not (own.up and own.member != "none"):
+    """Decide independently of the implementation, from the true state."""
+    if step is Step.GOES_DOWN and own.responds and not (own.up and own.member != "none"):
         return True
     others = [node for node in state if node is not own]
-    speakers = [node for node in state if node.says and node.up and node.member != "none"]
-    if not speakers or len({node.stale for node in speakers}) > 1 or speakers[0].stale:
+    reporting = [node for node in state if node.responds and node.up and node.member != "none"]
+    if not reporting or len({node.stale for node in reporting}) > 1 or reporting[0].stale:
         return False
-    is_lost = step is Step.LEAVES and own.member == "voter" and not (own.up and own.says)
-    if any(node.in_file and not node.says and not (is_lost and node.member == "voter") for node in others):
+    is_lost = step is Step.LEAVES and own.member == "voter" and not (own.up and own.responds)
+    if any(node.in_file and not node.responds and not (is_lost and node.member == "voter") for node in others):
         return False
     if any(node.member != "none" and not (node.in_file and node.member == "voter") for node in others):
         return False
     left = [node for node in others if node.member == "voter"]
-    well = [node for node in left if node.up and node.says]
+    healthy = [node for node in left if node.up and node.responds]
     if own.member != "voter":
-        return step is not Step.LEAVES or own.member == "none" or 2 * len(well) > len(left)
+        return step is not Step.LEAVES or own.member == "none" or 2 * len(healthy) > len(left)
     if step is Step.LEAVES:
-        if own.up and own.says:
-            return bool(left) and well == left
-        return 2 * len(well) > len(left) + 1
-    if well != left:
+        if own.up and own.responds:
+            return bool(left) and healthy == left
+        return 2 * len(healthy) > len(left) + 1
+    if healthy != left:
         return False
-    if 2 * len(well) > len(left) + 1:
+    if 2 * len(healthy) > len(left) + 1:
         return True
-    planes = sum(node.in_file for node in state)
-    by_design = own.in_file and planes == len(left) + 1 and (planes == 1 or (planes == 2 and accept))
+    control_planes = sum(node.in_file for node in state)
+    by_design = (
+        own.in_file and control_planes == len(left) + 1 and (control_planes == 1 or (control_planes == 2 and accept))
+    )
     return by_design and step is Step.GOES_DOWN
 
 
@@ -95,19 +97,19 @@ nodes = st.builds(
     member=st.sampled_from(["voter", "voter", "voter", "voter", "learner", "none"]),
     up=st.sampled_from([True, True, True, False]),
     in_file=st.sampled_from([True, True, True, True, False]),
-    says=st.sampled_from([True, True, True, True, True, False]),
+    responds=st.sampled_from([True, True, True, True, True, False]),
     stale=st.just(False),
 )
 
 
 @st.composite
 def states(draw: st.DrawFn) -> State:
-    """One to six machines; sometimes one of them has a list that the others do not have."""
+    """Generate one to six nodes. Sometimes one has a member list that differs from the others."""
     drawn = draw(st.lists(nodes, min_size=1, max_size=6))
     odd = draw(st.sampled_from([None, None, None, *range(len(drawn))]))
-    speakers = [index for index, node in enumerate(drawn) if node.says and node.up and node.member != "none"]
+    reporting = [index for index, node in enumerate(drawn) if node.responds and node.up and node.member != "none"]
     return [
-        Node(f"m{index}", node.member, node.up, node.in_file, node.says, index == odd and len(speakers) > 1)
+        Node(f"m{index}", node.member, node.up, node.in_file, node.responds, index == odd and len(reporting) > 1)
         for index, node in enumerate(drawn)
     ]
 
@@ -118,9 +120,7 @@ def decide(step: Step, name: str, state: State, accept: bool = False) -> Decisio
 
 @examples(2000)
 @given(states(), st.sampled_from(list(Step)), st.integers(0, 5), st.booleans())
-def test_it_agrees_with_the_model_and_a_yes_breaks_no_invariant(
-    state: State, step: Step, index: int, accept: bool
-) -> None:
+def test_check_matches_model_and_never_violates_invariants(state: State, step: Step, index: int, accept: bool) -> None:
     own = state[index % len(state)]
     if not own.in_file and own.member == "none":
         return
@@ -129,9 +129,9 @@ def test_it_agrees_with_the_model_and_a_yes_breaks_no_invariant(
     assert decision.yes is model(step, own, state, accept), decision
     assert decision.yes or (decision.words and decision.cure), decision
     assert not (accept and quorum.ACCEPT in decision.cure), "it is set already"
-    living = {node.name for node in state if node.says}
-    assert not any(f"m{index}" in living for index in advised_to_remove(decision, state)), decision
-    if decision.yes and decide(step, own.name, state).yes:  # a loss that the stack accepts is one
+    reachable = {node.name for node in state if node.responds}
+    assert not any(f"m{index}" in reachable for index in advised_to_remove(decision, state)), decision
+    if decision.yes and decide(step, own.name, state).yes:  # an accepted quorum loss does violate an invariant
         assert violations(step, own, state) == [], decision
 
 
@@ -140,7 +140,7 @@ def advised_to_remove(decision: Decision, state: State) -> Iterator[int]:
 
 
 def violations(step: Step, own: Node, state: State) -> list[Any]:
-    """Let the step happen in the journal of a lab, and return the invariants that it breaks."""
+    """Replay the operation in a simulator journal, and return the invariants that it violates."""
     with Journal(Path("/dev/null")) as journal:
         Invariants(journal)
         for name, machine, fields in journal_of(state):
@@ -166,36 +166,35 @@ def journal_of(state: State) -> Iterator[tuple[str, str, dict[str, Any]]]:
 
 
 @pytest.mark.parametrize(
-    ("state", "words"),
+    ("state", "expected"),
     [
         (
             [voter("a"), voter("b")],
-            "etcd has 2 voters (a, b), 2 up, a majority of 2 is 2, and without a 1 would be left; that is not a"
-            " majority",
+            "etcd has 2 voters (a, b), 2 up, quorum is 2 of 2, and 1 would remain without a; quorum would be lost",
         ),
         (
             [voter("a"), voter("b"), voter("c", member="none")],
-            "etcd has 2 voters (a, b), 2 up, a majority of 2 is 2, and without a 1 would be left, control planes of the"
-            " stack file that do not vote: c (etcd is Waiting); that is not a majority",
+            "etcd has 2 voters (a, b), 2 up, quorum is 2 of 2, and 1 would remain without a; control planes in the"
+            " stack file that are not voters: c (etcd is Waiting); quorum would be lost",
         ),
         (
             [voter("a"), voter("b"), voter("c", up=False)],
-            "etcd has 3 voters (a, b, c), 2 up, a majority of 3 is 2, and without a 1 would be left; c is not up",
+            "etcd has 3 voters (a, b, c), 2 up, quorum is 2 of 3, and 1 would remain without a; c is not up",
         ),
     ],
 )
-def test_a_refusal_says_who_votes_who_is_up_what_a_majority_is_and_what_would_be_left(state: State, words: str) -> None:
-    assert decide(Step.GOES_DOWN, "a", state).words == words
+def test_rejection_shows_voters_quorum_and_remaining_members(state: State, expected: str) -> None:
+    assert decide(Step.GOES_DOWN, "a", state).words == expected
 
 
-def test_one_of_two_dead_members_may_leave_where_the_living_are_a_majority() -> None:
-    dead = [voter(name, up=False, says=False) for name in "de"]
+def test_dead_member_may_leave_if_healthy_members_have_quorum() -> None:
+    dead = [voter(name, up=False, responds=False) for name in "de"]
     assert decide(Step.LEAVES, "d", [*map(voter, "abc"), *dead]).yes
     assert not decide(Step.LEAVES, "a", [*map(voter, "abc"), *dead]).yes
     assert not decide(Step.LEAVES, "d", [*map(voter, "ab"), *dead]).yes
 
 
-def test_two_are_told_to_become_three_or_to_say_that_they_are_meant() -> None:
+def test_two_members_need_a_third_or_accepted_quorum_loss() -> None:
     state = [voter("a"), voter("b")]
     decision = decide(Step.GOES_DOWN, "a", state)
     assert decision.lasting and "add a third control plane" in decision.cure
@@ -203,14 +202,14 @@ def test_two_are_told_to_become_three_or_to_say_that_they_are_meant() -> None:
     assert decide(Step.GOES_DOWN, "a", state, accept=True).yes
 
 
-def test_the_only_control_plane_goes_down_as_it_must_and_is_never_given_up() -> None:
+def test_single_control_plane_may_reboot_but_not_leave() -> None:
     state = [voter("a")]
     assert decide(Step.GOES_DOWN, "a", state).yes
     decision = decide(Step.LEAVES, "a", state)
-    assert not decision.yes and decision.words.endswith("it is the last voter, and has the only copy of the data")
+    assert not decision.yes and decision.words.endswith("the node is the last voter and has the only copy of the data")
 
 
-def test_a_control_plane_that_does_not_vote_is_named_also_where_the_step_is_allowed() -> None:
+def test_non_voter_is_reported_even_if_operation_is_allowed() -> None:
     state = [voter("a"), voter("b"), voter("c"), voter("d", member="none")]
     decision = decide(Step.GOES_DOWN, "a", state)
     assert decision.yes and "d (etcd is Waiting)" in decision.lacking

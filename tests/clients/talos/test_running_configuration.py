@@ -18,11 +18,11 @@ from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
 from tests.simulator.machine.lab import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
-PATIENCE = Patience(timeout=90)
+WAIT_OPTIONS = Patience(timeout=90)
 
 
 class Node:
-    """A machine of the module's cluster, as the program sees it."""
+    """A simulated node of the module's cluster, with its health gate."""
 
     def __init__(self, lab, name):
         self.lab, self.simulated = lab, lab.named(name)
@@ -33,11 +33,11 @@ class Node:
         await self.lab.apply(self.simulated, self.lab.configuration(self.machine.name, self.role, *patches, vip=True))
 
     async def unmet(self, *conditions):
-        async with PATIENCE.fleet(self.lab.credentials()) as fleet:
+        async with WAIT_OPTIONS.fleet(self.lab.credentials()) as fleet:
             return await first_unmet(fleet, self.machine, conditions or self.gate)
 
     async def passes_gate(self):
-        await wait([(self.machine, self.gate)], self.lab.credentials(), patience=PATIENCE)
+        await wait([(self.machine, self.gate)], self.lab.credentials(), patience=WAIT_OPTIONS)
 
     def containers(self):
         return {container.pod.name: container.id for container in self.simulated.session.containers}
@@ -95,7 +95,7 @@ async def test_gate_passes_at_once_for_a_change_that_restarts_nothing(node):
         ("kubelet", "machine: {kubelet: {extraArgs: {max-pods: many}}}", 'invalid argument "many"'),
     ],
 )
-async def test_bad_flag_fails_the_gate_with_the_components_error_until_it_is_reverted(node, component, patch, error):
+async def test_bad_flag_fails_the_gate_until_reverted(node, component, patch, error):
     await node.apply(patch)
     with pytest.raises(NotReady) as failure:
         await node.passes_gate()
@@ -162,7 +162,7 @@ async def test_gate_waits_for_a_kubelet_that_is_about_to_restart(cluster, monkey
     await revert(worker)
 
 
-async def test_gate_waits_for_the_new_instance_of_a_static_pod_of_the_user(cluster):
+async def test_gate_waits_for_restarted_user_static_pod(cluster):
     def pods(image):
         spec = {"containers": [{"name": "proxy", "image": image}]}
         return json.dumps({"machine": {"pods": [{"kind": "Pod", "metadata": {"name": "edge"}, "spec": spec}]}})
@@ -182,7 +182,7 @@ async def test_gate_waits_for_the_new_instance_of_a_static_pod_of_the_user(clust
     pod.running = False
     assert "is not running" in (await worker.unmet()).seen
     await worker.apply(pods("proxy:2"), "machine: {sysctls: {vm.swappiness: '10'}}")
-    assert await worker.unmet() is None, "a pod that the last apply left alone holds nothing up"
+    assert await worker.unmet() is None, "a pod that the last apply did not change must not block"
     await revert(worker)
 
 
@@ -202,8 +202,8 @@ async def test_vip_stays_with_a_failed_api_server_unless_it_is_handed_off(cluste
     with pytest.raises(NotReady):
         await node.passes_gate()
     assert holder() == node.machine.name
-    async with PATIENCE.fleet(cluster.credentials()) as fleet:
-        await vip.hand_off(fleet, node.machine, PATIENCE)
+    async with WAIT_OPTIONS.fleet(cluster.credentials()) as fleet:
+        await vip.hand_off(fleet, node.machine, WAIT_OPTIONS)
     await until(lambda: holder() not in (None, node.machine.name), "another holder")
     await revert(node)
 

@@ -1,4 +1,4 @@
-"""A timeout says how far the call got: no connection, no answer, or no etcd."""
+"""A timeout reports how far the call got: no connection, no response, or no response from etcd."""
 
 import asyncio
 import socket
@@ -22,7 +22,7 @@ async def failure(call):
     return caught.value
 
 
-async def test_machine_that_is_off_is_not_said_to_accept_connections(monkeypatch):
+async def test_powered_off_machine_is_reported_as_unreachable(monkeypatch):
     monkeypatch.setattr(asyncio.get_running_loop(), "sock_connect", lambda *_: asyncio.Event().wait())
     async with Client("127.7.0.1", None, timeout=0.05) as machine:
         error = await failure(machine.version())
@@ -30,17 +30,17 @@ async def test_machine_that_is_off_is_not_said_to_accept_connections(monkeypatch
     assert "powered on" in error.cure and "accepts" not in error.cure
 
 
-async def test_machine_that_accepts_connections_and_hangs():
+async def test_hanging_machine_is_reported_as_accepting_connections():
     with socket.create_server(("127.7.0.1", 0)) as listener:
         async with Client("127.7.0.1", None, port=listener.getsockname()[1], timeout=1) as machine:
             error = await failure(machine.version())
-    assert error.message.startswith("no answer from") and "accepts connections but does not answer" in error.cure
+    assert error.message.startswith("no response from") and "accepts connections but does not respond" in error.cure
 
 
 @pytest.mark.parametrize(
-    ("call", "hint"), [(Client.version, "stopped answering"), (Client.etcd_status, "while etcd is not running")]
+    ("call", "hint"), [(Client.version, "stopped responding"), (Client.etcd_status, "while etcd is not running")]
 )
-async def test_timeout_on_an_open_connection(call, hint):
+async def test_timeout_on_open_connection_does_not_suggest_reboot(call, hint):
     async with machines.cluster(1) as cluster, client(cluster, timeout=60) as machine:
         await machine.version()
         cluster.machines[0].before, machine._timeout = hang("Version", "EtcdStatus"), 0.05
@@ -52,7 +52,7 @@ async def test_timeout_on_an_open_connection(call, hint):
     "call",
     [Client.etcd_status, Client.etcd_alarms, Client.forfeit_leadership, lambda own: own.etcd_members(local=True)],
 )
-async def test_call_to_an_etcd_that_has_not_started_fails_without_waiting_for_the_deadline(call, monkeypatch):
+async def test_call_to_stopped_etcd_fails_before_the_deadline(call, monkeypatch):
     monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
     async with machines.cluster(1) as cluster, client(cluster, timeout=600) as machine:
         cluster.machines[0].services["etcd"] = ("Preparing", False)
@@ -61,7 +61,7 @@ async def test_call_to_an_etcd_that_has_not_started_fails_without_waiting_for_th
     assert error.code is Code.FAILED_PRECONDITION and error.message.startswith("etcd is Preparing")
 
 
-async def test_late_etcd_answer_reaches_a_role_that_may_not_list_services(monkeypatch):
+async def test_late_etcd_response_arrives_without_service_list_permission(monkeypatch):
     monkeypatch.setattr("talos_stacks.clients.talos.hedging._LATE", 0)
     denied = asyncio.Event()
 

@@ -11,14 +11,14 @@ from tests.clients.talos.pki import Authority
 
 def test_talos_ed25519_keys_load_into_openssl() -> None:
     authority = Authority()
-    person = authority.client()
-    assert b"ED25519 PRIVATE KEY" in person.key
-    context = Credentials(authority.pem, person.crt, person.key).context()
+    admin = authority.client()
+    assert b"ED25519 PRIVATE KEY" in admin.key
+    context = Credentials(authority.pem, admin.crt, admin.key).context()
     assert context.verify_mode is ssl.CERT_REQUIRED
     assert context.check_hostname
 
 
-def test_the_representation_of_credentials_shows_nothing() -> None:
+def test_credentials_repr_hides_their_content() -> None:
     assert repr(Credentials(b"ca", b"crt", b"key")) == "Credentials()"
 
 
@@ -26,26 +26,26 @@ def test_the_representation_of_credentials_shows_nothing() -> None:
     ("fault", "message"),
     [
         ("ca", "the CA is not a certificate in PEM form"),
-        ("leaf as ca", "the CA is not the certificate of a CA"),
+        ("leaf as ca", "the CA certificate is not marked as a CA"),
         ("key", "the certificate or its private key is not in PEM form, or is encrypted"),
         ("pair", "the certificate does not belong to the private key"),
     ],
 )
-def test_unusable_credentials_are_refused_without_showing_them(fault: str, message: str) -> None:
+def test_unusable_credentials_are_rejected_without_showing_them(fault: str, message: str) -> None:
     authority = Authority()
-    person = authority.client()
+    admin = authority.client()
     faulty = {
-        "ca": Credentials(b"TOPSECRET", person.crt, person.key),
-        "leaf as ca": Credentials(person.crt, person.crt, person.key),
-        "key": Credentials(authority.pem, person.crt, b"TOPSECRET"),
-        "pair": Credentials(authority.pem, person.crt, authority.client().key),
+        "ca": Credentials(b"TOPSECRET", admin.crt, admin.key),
+        "leaf as ca": Credentials(admin.crt, admin.crt, admin.key),
+        "key": Credentials(authority.pem, admin.crt, b"TOPSECRET"),
+        "pair": Credentials(authority.pem, admin.crt, authority.client().key),
     }[fault]
     with pytest.raises(CredentialsError) as caught:
         faulty.context()
     assert str(caught.value) == message
 
 
-def test_an_encrypted_key_does_not_make_openssl_ask_the_terminal() -> None:
+def test_encrypted_key_does_not_prompt_for_a_password() -> None:
     from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, generate_private_key
     from cryptography.hazmat.primitives.serialization import BestAvailableEncryption, Encoding, PrivateFormat
 
@@ -57,21 +57,19 @@ def test_an_encrypted_key_does_not_make_openssl_ask_the_terminal() -> None:
         Credentials(authority.pem, authority.client().crt, key).context()
 
 
-def test_no_key_stays_on_the_disk_where_there_are_no_files_in_memory(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_temporary_key_file_is_private_and_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(os, "memfd_create", raising=False)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     modes: list[int] = []
     load = ssl.SSLContext.load_cert_chain
 
-    class Looking(ssl.SSLContext):
+    class RecordingContext(ssl.SSLContext):
         def load_cert_chain(self, certfile, *rest, **options) -> None:  # type: ignore[no-untyped-def]
             modes.append(Path(certfile).stat().st_mode & 0o777)
             load(self, certfile, *rest, **options)
 
     authority = Authority()
-    person = authority.client()
-    tls.load_identity(Looking(ssl.PROTOCOL_TLS_CLIENT), person.crt, person.key)
+    admin = authority.client()
+    tls.load_identity(RecordingContext(ssl.PROTOCOL_TLS_CLIENT), admin.crt, admin.key)
     assert modes == [0o600]
     assert list(tmp_path.iterdir()) == []

@@ -71,7 +71,7 @@ Global___ContainerdNamespace: _TypeAlias = ContainerdNamespace  # noqa: Y015
 
 @_typing.final
 class Metadata(_message.Message):
-    """Which machine an answer came from. A machine that relays a call fills these in for the machine it asked."""
+    """The node that a response came from. A proxying node fills this in for the target node."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -99,7 +99,7 @@ Global___Metadata: _TypeAlias = Metadata  # noqa: Y015
 
 @_typing.final
 class Status(_message.Message):
-    """The same bytes as google.rpc.Status: the name of a nested message is not on the wire, so no package is needed for it."""
+    """Wire-compatible with google.rpc.Status. Message names are not encoded, so that package is not needed."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -178,7 +178,7 @@ Global___Error: _TypeAlias = Error  # noqa: Y015
 
 @_typing.final
 class ContainerdInstance(_message.Message):
-    """Which containerd holds an image: the machine's own or the one of Kubernetes."""
+    """Selects the containerd that holds an image: the system's or the CRI's."""
 
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -163,7 +163,7 @@ Global___Metadata: _TypeAlias = Metadata  # noqa: Y015
 
 @_typing.final
 class Spec(_message.Message):
-    """proto_spec holds a message of resources.proto; yaml_spec is what people are shown."""
+    """proto_spec holds a message from resources.proto. yaml_spec is what talosctl displays."""
 
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -120,7 +120,7 @@ Global___ImageServicePullRequest: _TypeAlias = ImageServicePullRequest  # noqa: 
 
 @_typing.final
 class ImageServicePullResponse(_message.Message):
-    """The name comes last, pinned to a digest; progress comes before it."""
+    """Progress messages come first. The last message is the name, pinned to a digest."""
 
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -1,1 +1,1 @@
-"""The messages and services of the Talos machine API that this project uses, and what generates Python from them."""
+"""The subset of the Talos API's protobuf definitions that this project uses, and the code generator for them."""

@@ -1,7 +1,7 @@
-"""``python -m talos_stacks.clients.talos.proto``: generate ``talos_stacks/clients/talos/gen`` from the ``.proto`` files beside this one.
+"""Generate the ``gen`` package from the ``.proto`` files in this folder. Run it with ``make proto``.
 
-Inside the files and in protobuf's pool every file is called ``talos_stacks/clients/talos/gen/<name>.proto``: so the generated modules
-import each other as ``talos_stacks.clients.talos.gen.<name>_pb2``, and no other package has a file of the same name.
+Imports and protobuf's descriptor pool refer to each file as ``talos_stacks/clients/talos/gen/<name>.proto``. That makes
+the generated modules import each other by their full names, and avoids clashes with the files of other packages.
 """
 
 import sys
@@ -16,9 +16,9 @@ _PACKAGE = "talos_stacks/clients/talos/gen"
 
 
 def generate(into: Path) -> tuple[Path, ...]:
-    """Generate into the directory and return the files made; needs the development requirements.
+    """Generate the modules into a directory and return their paths. Needs the development requirements.
 
-    Raises RuntimeError when protoc refuses; what it has against the files is on stderr.
+    Raises RuntimeError if protoc fails. Its errors are on stderr.
     """
     from grpc_tools import protoc  # type: ignore[import-untyped]  # it ships no types
 
@@ -37,9 +37,9 @@ def generate(into: Path) -> tuple[Path, ...]:
             *(f"{_PACKAGE}/{name}" for name in names),
         ]
         if protoc.main(arguments) != 0:
-            raise RuntimeError("protoc refused the files in talos_stacks/clients/talos/proto; see its message above")
-        made = sorted((Path(work) / _PACKAGE).iterdir())
-        return tuple(_write(file, into) for file in made if not _is_empty_service(file))
+            raise RuntimeError(f"protoc failed on the files in {PROTOS}; see its message above")
+        generated = sorted((Path(work) / _PACKAGE).iterdir())
+        return tuple(_write(file, into) for file in generated if not _is_empty_service(file))
 
 
 def _is_empty_service(file: Path) -> bool:
@@ -54,11 +54,11 @@ def _write(file: Path, into: Path) -> Path:
 
 
 def main() -> int:
-    """Replace what is in ``talos_stacks/clients/talos/gen``."""
-    made = generate(GENERATED)
-    for stale in {*GENERATED.glob("*_pb2.py*"), *GENERATED.glob("*_grpc.py")} - set(made):
+    """Regenerate the ``gen`` package and delete stale modules."""
+    generated = generate(GENERATED)
+    for stale in {*GENERATED.glob("*_pb2.py*"), *GENERATED.glob("*_grpc.py")} - set(generated):
         stale.unlink()
-    sys.stdout.write(f"{len(made)} files in {GENERATED}\n")
+    sys.stdout.write(f"{len(generated)} files in {GENERATED}\n")
     return 0
 
 

@@ -1,4 +1,4 @@
-"""The static pods of a control plane, as the API shows them: mirror pods, which nobody can change there."""
+"""Read the mirror pods of a control plane from the Kubernetes API."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ _VERSION = "talos.dev/config-version"
 
 @dataclass(frozen=True)
 class StaticPod:
-    """A static pod. ``version`` is that of the machine's resource that it was made from."""
+    """A static pod. ``version`` is the version of the Talos resource that it was rendered from."""
 
     app: str
     host: str
@@ -23,21 +23,20 @@ class StaticPod:
 
     @classmethod
     def of(cls, pod: Mapping[str, Any]) -> "StaticPod":
-        """Take what the API says."""
         metadata, status = pod["metadata"], pod.get("status") or {}
         app = (metadata.get("labels") or {}).get(_APP, "")
-        containers = {each["name"]: each.get("image", "") for each in pod["spec"]["containers"]}
+        containers = {item["name"]: item.get("image", "") for item in pod["spec"]["containers"]}
         return cls(
             app,
             status.get("hostIP", ""),
             containers.get(app, ""),
             (metadata.get("annotations") or {}).get(_VERSION, ""),
-            any(each["type"] == "Ready" and each["status"] == "True" for each in status.get("conditions") or ()),
+            any(item["type"] == "Ready" and item["status"] == "True" for item in status.get("conditions") or ()),
         )
 
 
 async def static_pods(client: Client, apps: tuple[str, ...], host: str) -> dict[str, StaticPod]:
-    """Return the pods of these names at an address; raises KubernetesError."""
+    """Return the pods of these components on the node with the address ``host``."""
     listed = await client.get(_PODS, labelSelector=f"{_APP} in ({','.join(apps)})")
-    found = map(StaticPod.of, listed["items"])
-    return {pod.app: pod for pod in found if pod.host == host}
+    pods = map(StaticPod.of, listed["items"])
+    return {pod.app: pod for pod in pods if pod.host == host}
