@@ -13,653 +13,670 @@ from typing import Any, Literal
 
 @dataclass(frozen=True, kw_only=True)
 class ApiServerArgs:
-    """Settings of kube-apiserver."""
+    """kube-apiserver settings."""
 
     cert_sans: Sequence[str] | None = field(default=None, metadata={"key": "certSANs"})
-    """More names and addresses for its certificate; endpoint, VIP and the nodes' addresses are there anyway."""
+    """Extra names and addresses for the API server certificate. The endpoint, VIP and node addresses are always
+    included."""
     load_balancers: Sequence[str] | None = field(default=None, metadata={"key": "loadBalancers"})
-    """Addresses of the load balancer that the endpoint's name leads to: into its certificate, through the
-    firewall."""
+    """The addresses of the load balancers behind the endpoint. They are added to the certificate and allowed through
+    the firewall."""
     oidc: OidcArgs | None = None
-    """Log-in with tokens of an OpenID Connect provider."""
+    """Let users log in with tokens from an OpenID Connect provider."""
     encryption: Literal["none", "reads", "writes"] | None = None
-    """Encryption of Secrets in etcd: none; reads what is encrypted and encrypts nothing, from Talos 1.14 on; or
-    writes, which encrypts and still reads what is not. Left out it is as Talos generates it, for a cluster that
-    began so."""
+    """Encryption at rest for Secrets: none, reads (decrypt only; needs Talos 1.14) or writes (encrypt, and still
+    read plaintext). If omitted, Talos's generated setting applies, which suits a cluster that was created with
+    it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BackupArgs:
-    """Where snapshots of etcd are kept, and who can read them. Each upgrade of a control plane is preceded by
-    one."""
+    """Where etcd snapshots are stored, and who can decrypt them. One is taken before each control plane upgrade."""
 
     recipients: Sequence[str]
-    """The age keys that snapshots are encrypted to; talos-stacks etcd key makes that of the stack."""
+    """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""
     to: str
-    """A folder, relative to the checkout, or s3://bucket/prefix."""
+    """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix."""
     endpoint: str | None = None
-    """The URL of an S3 service that is not Amazon's."""
+    """The URL of an S3-compatible service. Defaults to Amazon S3."""
     region: str | None = None
-    """The region of the bucket."""
+    """The region of the S3 bucket."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BareMetalNodeArgs:
-    """A machine with the disk Talos is installed on."""
+    """A bare-metal node."""
 
     name: str
-    """Its host name, and its identity: another name is another machine."""
+    """The node's hostname, which is also its identity: a different name is a different node."""
     role: str | None = None
-    """What it is for: controlplane, worker, system for a worker with what the cluster itself needs, or one of
-    roles."""
+    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     address: str | Sequence[str] | None = None
-    """Its own address, the only source for machine and machine configuration: one, or a list of one of IPv4 and one
-    of IPv6. At the first it is reached."""
+    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
+    The node is reached at the first one."""
     zone: str | None = None
-    """The zone it is in, one of `zones`."""
+    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: str | None = None
-    """The image it boots and installs, one of `images`."""
+    """The image that the node boots and installs, which must be a key of `images`."""
     interface: str | None = None
-    """Its network interface, where network.interface does not name it."""
+    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
     other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """More links by name, such as for storage, and VLANs on the link of its address."""
+    """Additional links by name, such as a storage network or more VLANs on the primary link."""
     retire: bool | None = None
-    """Whether it leaves the cluster: pods move away, it leaves etcd and is reset. After that run its entry can
-    go."""
+    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
+    update."""
     replaces: str | None = None
-    """The machine of `kubeadm.nodes` whose place it takes: that one leaves when this one has joined."""
+    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
+    joined."""
     disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """What opens its disks, which are encrypted then. Decide it before the machine is installed."""
+    """Encrypt the node's disks with these keys. Set this before the node is installed."""
     data: Mapping[str, Any] | None = None
-    """Values of your own for its templates."""
+    """Free-form values for this node's patch templates."""
     link: LinkArgs | None = None
-    """How it is connected, where it differs from platform.link."""
+    """The node's primary link. Defaults to `platform.link`."""
     disks: Mapping[str, DiskArgs] | None = None
-    """The machine's disks by a name of one's own, for installDisk, for volumes and for templates."""
+    """The node's disks, under names of your choice, for use in `installDisk`, volumes and templates."""
     install_disk: str | DiskArgs | None = field(default=None, metadata={"key": "installDisk"})
-    """The disk Talos is installed on, and erases: the name of one in disks, a path in /dev/disk, or what selects
-    it."""
+    """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk
+    selector."""
     count: int | None = None
-    """How many machines this entry is, with numbers behind the name."""
+    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
+    number."""
     from_: int | None = field(default=None, metadata={"key": "from"})
-    """The first of these numbers; 1 when left out."""
+    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BareMetalSettingsArgs:
-    """Nothing to make and nothing to ask: the machines are there."""
+    """Existing machines. No platform API is used and no infrastructure is created."""
 
     kind: Literal["bare-metal"] = "bare-metal"
-    """Machines that already exist."""
+    """Use existing machines that are booted into Talos maintenance mode."""
     link: LinkArgs | None = None
-    """How the machines are connected, where that is a bond or a VLAN. A node may differ."""
+    """The primary link of all nodes, if it is a bond or a VLAN. A node can override it."""
     volumes: Mapping[str, VolumeArgs] | None = None
-    """Local volumes of the workers by name, each mounted at /var/mnt/<name> and given to the kubelet."""
+    """Local volumes on every worker, by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BlockVolumeArgs:
-    """A volume of block storage. Talos tells it from the others by its size."""
+    """A block storage volume. Talos identifies it by its size."""
 
     size: int
-    """Its size in GB."""
+    """The volume size in GB, which must differ from the node's other block volumes. It can only grow."""
     iops: Literal[5000, 15000] | None = None
-    """How many operations a second it takes."""
+    """The volume's I/O operations per second."""
     adopt: str | None = None
-    """The volume that is there already, with what is on it: the stack takes it over. Take this out afterwards."""
+    """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BondArgs:
-    """Several ports that act as one. They are selected by where they are plugged in, never by the kernel's names."""
+    """A bond of several ports. Members are selected by bus path, never by kernel name."""
 
     mode: (
         Literal["802.3ad", "active-backup", "balance-rr", "balance-xor", "broadcast", "balance-tlb", "balance-alb"]
         | None
     ) = None
-    """How they share the work; 802.3ad is LACP, which the switches must speak too."""
+    """The bonding mode. The default, 802.3ad (LACP), must also be enabled on the switches."""
     members: Sequence[str]
-    """The ports by bus path."""
+    """The bus paths of at least two member ports, as shown by `talosctl get links -o yaml`."""
     xmit_hash_policy: Literal["layer2", "layer2+3", "layer3+4", "encap2+3", "encap3+4"] | None = field(
         default=None, metadata={"key": "xmitHashPolicy"}
     )
-    """What chooses the port of a connection; the kernel's default is layer2."""
+    """The hash policy that assigns traffic to members. The kernel's default is layer2."""
     lacp_rate: Literal["slow", "fast"] | None = field(default=None, metadata={"key": "lacpRate"})
-    """How often LACP speaks: every 30 seconds, or every second. In mode 802.3ad only."""
+    """How often LACP packets are sent: every 30 seconds (slow) or every second (fast). Only for mode 802.3ad."""
     miimon: int | None = None
-    """Milliseconds between two looks at the ports; the kernel by itself would not look."""
+    """The link monitoring interval in milliseconds. Defaults to 100, because the kernel's own default is off."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BootVolumeArgs:
-    """A volume that a server boots from, where its flavor has no disk, or one that ends with its host."""
+    """A boot volume, for flavors that have no disk or whose disk is lost with the host."""
 
     size: int
-    """Its size in GiB; Talos needs 10."""
+    """The volume size in GiB. Talos needs at least 10."""
     type: str | None = None
-    """The volume type; the cloud's default when left out."""
+    """The volume type. Defaults to the cloud's default type."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BootstrapArgs:
-    """How etcd starts when the cluster is created."""
+    """How etcd is bootstrapped when the cluster is created."""
 
     recover_from: str = field(metadata={"key": "recoverFrom"})
-    """The snapshot to start from, once: a file, relative to the checkout, or s3://bucket/key."""
+    """A snapshot to restore when the cluster is created: a file relative to the project, or s3://bucket/key. It has
+    no effect on an existing cluster."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BridgeArgs:
-    """A switch in the machine, such as for virtual machines."""
+    """A Linux bridge, such as for virtual machines."""
 
     ports: Sequence[str] | None = None
-    """The links that are plugged into it, by the kernel's names."""
+    """The links to attach to the bridge, by kernel name."""
     stp: bool | None = None
-    """Whether it speaks the spanning tree protocol."""
+    """Enable the Spanning Tree Protocol."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ChartArgs:
-    """A Helm chart. talos-stacks manifests update renders it into a file that is kept with the patches."""
+    """A Helm chart. `talos-stacks manifests update` renders it into a file that is stored with the patches."""
 
     repository: str
-    """Where the chart comes from; of an OCI registry everything but the chart's own name."""
+    """The chart repository URL. For an OCI registry, this is the reference without the chart name."""
     chart: str | None = None
-    """Its name there; the name of this entry when left out."""
+    """The chart's name in the repository. Defaults to the release name, which is this entry's key."""
     version: str
-    """Its version."""
+    """The exact chart version. Ranges are not allowed."""
     digest: str | None = None
-    """The SHA-256 of its archive; talos-stacks manifests update prints it, and renders nothing without it."""
+    """The SHA-256 digest of the chart archive. `talos-stacks manifests update` prints it, and renders the chart only
+    once it is set."""
     namespace: str | None = None
-    """The namespace of its objects. One that is not Kubernetes's own is made with them."""
+    """The release namespace. It is created with the chart, unless it is a built-in Kubernetes namespace."""
     pod_security: Literal["privileged", "baseline", "restricted"] | None = field(
         default=None, metadata={"key": "podSecurity"}
     )
-    """The level that such a namespace enforces; Talos's default is baseline."""
+    """The Pod Security level to enforce in the namespace created for the chart. Talos's default is baseline."""
     api_versions: Sequence[str] | None = field(default=None, metadata={"key": "apiVersions"})
-    """What else the cluster knows, for charts that ask, such as monitoring.coreos.com/v1."""
+    """Extra API versions for charts that check cluster capabilities, such as monitoring.coreos.com/v1."""
     values: Mapping[str, Any] | None = None
-    """The chart's values. secret('name') in a text stands for a secret of the stack."""
+    """The chart's values. Inside a string, `secret('name')` refers to a stack secret."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ClusterNetworkArgs:
-    """What the nodes share of the network. Rules check that the networks are disjoint and hold what they should. A
-    zone may have its own gateway, DNS, NTP, proxy and registry mirrors."""
+    """Cluster-wide network settings. A zone can override the gateway, DNS, NTP, proxy and registry mirrors."""
 
     gateway: str | Sequence[str] | None = None
-    """The default route of nodes whose address the platform does not give; or a list of that of IPv4 and that of
-    IPv6, which routers can also advertise."""
+    """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
+    can be omitted if routers advertise it."""
     nameservers: Sequence[str] | None = None
-    """DNS servers of the nodes; Talos's own default when left out."""
+    """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     time_servers: Sequence[str] | None = field(default=None, metadata={"key": "timeServers"})
-    """NTP servers of the nodes; Talos's own default when left out."""
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     proxy: ProxyArgs | None = None
-    """The HTTP proxy of the nodes."""
+    """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
     registry_mirrors: Mapping[str, Sequence[str]] | None = field(default=None, metadata={"key": "registryMirrors"})
-    """Where images of a registry are pulled from instead, in order of preference. A URL with a path is used as it
-    is: it says itself where its /v2 is. To one without, containerd adds /v2."""
+    """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
+    containerd appends /v2 to a URL without a path."""
     nodes: str | Sequence[str]
-    """The network of the nodes' addresses, one or a list of them. kubelet and etcd use addresses from here only."""
+    """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses
+    from these networks."""
     vip: str | Sequence[str] | None = None
-    """A layer-2 address that the control planes hold in turn, for the Kubernetes API only; or a list of one of IPv4
-    and one of IPv6, in the order of the nodes' own, each of which moves by itself. Never for the Talos API."""
+    """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
+    dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over
+    separately."""
     interface: str | None = None
-    """The nodes' network interface, where it is the same on all and the platform does not decide its name."""
+    """The name of the primary network interface, if it is the same on all nodes. Needed only on platforms that do
+    not determine the name."""
     cni: Literal["flannel", "none"] | None = None
-    """Who connects pods: Talos's flannel, or none where Cilium or another one is installed afterwards."""
+    """The CNI that Talos installs. Use none to install Cilium or another CNI yourself."""
     cni_ports: CniPortsArgs | None = field(default=None, metadata={"key": "cniPorts"})
-    """What nodes let in from each other for the CNI; when left out what flannel needs, or with cni: none Cilium."""
+    """The CNI traffic that the firewall and security groups allow between nodes. Defaults to Flannel's ports, or to
+    Cilium's with `cni: none`."""
     kube_proxy: bool | None = field(default=None, metadata={"key": "kubeProxy"})
-    """Whether kube-proxy runs; by default only with a CNI of Talos's own."""
+    """Run kube-proxy. Defaults to true with Flannel, and to false with `cni: none`."""
     pod_subnets: Sequence[str] | None = field(default=None, metadata={"key": "podSubnets"})
-    """Networks of the pods: one, or one of IPv4 and one of IPv6, in the order of the nodes' own addresses. Talos's
-    default when left out: that of IPv6 where network.nodes has no other."""
+    """One pod subnet, or one per IP family in the order of the node addresses; fixed once the cluster exists.
+    Defaults to 10.244.0.0/16, or to fc00:db8:10::/56 if the node networks are IPv6 only."""
     service_subnets: Sequence[str] | None = field(default=None, metadata={"key": "serviceSubnets"})
-    """Networks of the services, in the same families and order as the pods'."""
+    """The service subnets, with the same families and order as `podSubnets`; fixed once the cluster exists. Defaults
+    to 10.96.0.0/12, or to fc00:db8:20::/112 if the node networks are IPv6 only."""
     dns_domain: str | None = field(default=None, metadata={"key": "dnsDomain"})
-    """The cluster's DNS domain."""
+    """The cluster's DNS domain, which is the suffix of Service names."""
     discovery: bool | None = None
-    """Whether nodes find each other through the hosted discovery service."""
+    """Let nodes find each other through the hosted Talos discovery service."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class CniPortsArgs:
-    """What a CNI sends from node to node."""
+    """The traffic that the CNI sends between nodes."""
 
     tcp: Sequence[int] | None = None
-    """TCP ports."""
+    """The TCP ports to allow between nodes."""
     udp: Sequence[int] | None = None
-    """UDP ports."""
+    """The UDP ports to allow between nodes."""
     ipip: bool | None = None
-    """Whether pods talk in IPIP packets, as Calico's do where it is not told otherwise."""
+    """Allow IP-in-IP traffic, which Calico uses by default. This cannot be combined with `firewall`."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class DataDiskArgs:
-    """A disk of its own, mounted at /var/mnt/<name>. Talos tells it from the others by its serial number."""
+    """A data disk, mounted at /var/mnt/<name>. Talos identifies it by a serial number derived from its name."""
 
     slot: int
-    """Its place on the SCSI bus, which it keeps when others go. The system disk has 0."""
+    """The disk's SCSI slot, which stays the same when other disks are removed. The system disk uses slot 0."""
     size: int
-    """Its size in GiB; it can grow."""
+    """The disk size in GiB. It can be increased later."""
     datastore: str | None = None
-    """Where it lives, if not in platform.datastore."""
+    """The datastore for the disk. Defaults to `platform.datastore`."""
     filesystem: Literal["xfs", "ext4", "none"] | None = None
-    """The filesystem; none leaves the disk to others, such as Ceph."""
+    """The filesystem to format the disk with. Use none to leave it raw and unmounted, such as for Ceph."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class DataVolumeArgs:
-    """A volume with a filesystem, mounted at /var/mnt/<name>. Talos tells it from the others by its size."""
+    """A data volume with a filesystem, mounted at /var/mnt/<name>. Talos identifies it by its size."""
 
     size: int
-    """Its size in GiB; it can grow."""
+    """The volume size in GiB, which must differ from the node's other volumes. It can be increased later."""
     type: str | None = None
-    """The volume type; the cloud's default when left out."""
+    """The volume type. Defaults to the cloud's default type."""
     availability_zone: str | None = field(default=None, metadata={"key": "availabilityZone"})
-    """The availability zone of volumes, where the cloud has some and attaches none across them."""
+    """The volume's availability zone, for clouds that do not attach volumes across zones."""
     filesystem: Literal["xfs", "ext4"] | None = None
-    """The filesystem."""
+    """The filesystem to format the volume with."""
     adopt: str | None = None
-    """The volume that is there already, with what is on it: the stack takes it over. Take this out afterwards."""
+    """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class DiskArgs:
-    """One disk. At least one key must identify it alone; model and type only narrow the choice."""
+    """A disk selector. One of busPath, serial, wwid, uuid and path is required; model and type only narrow it."""
 
     bus_path: str | None = field(default=None, metadata={"key": "busPath"})
-    """Where it is plugged in, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0/."""
+    """The disk's bus path, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0/."""
     serial: str | None = None
-    """Its serial number."""
+    """The disk's serial number, as shown by `talosctl get disks`."""
     wwid: str | None = None
-    """Its world-wide id, such as naa.5002538e40f1a2b3."""
+    """The disk's World Wide Identifier, such as naa.5002538e40f1a2b3."""
     uuid: str | None = None
-    """Its UUID."""
+    """The disk's UUID, as shown by `talosctl get disks`."""
     path: str | None = None
-    """Its link in /dev/disk/by-id or /dev/disk/by-path."""
+    """A stable link to the disk in /dev/disk/by-id or /dev/disk/by-path."""
     model: str | None = None
-    """Its model."""
+    """The disk's model name. It narrows the selection but does not identify a disk."""
     type: Literal["hdd", "ssd", "nvme", "sd"] | None = None
-    """Its type."""
+    """The disk's type. It narrows the selection but does not identify a disk."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class DiskEncryptionArgs:
-    """Keys to the disks of a machine, each of which opens them. Talos encrypts a partition when it makes it."""
+    """Disk encryption keys, any one of which unlocks the disks. Talos encrypts a partition only when creating it."""
 
     tpm: bool | None = None
-    """A key that the machine's TPM seals; its image is one with secureBoot."""
+    """Use a key sealed by the node's TPM. Requires an image with `secureBoot`."""
     kms: str | None = None
-    """The URL of a server that seals a key. The machine boots only while that answers, if it has no other key."""
+    """The URL of a Talos KMS server that seals a key. Without another key, the node boots only while it is up."""
     node_id: bool | None = field(default=None, metadata={"key": "nodeID"})
-    """A key made of the machine's UUID: it protects a disk that is taken away from its machine."""
+    """Use a key derived from the machine's UUID. This protects only a disk that is removed from its machine."""
     passphrase: str | None = None
-    """The secret of this stack that opens all but the partition STATE too: beside that one Talos keeps it in
-    clear."""
+    """The name of a stack secret that holds a recovery passphrase. It does not unlock the STATE partition, because
+    Talos would store it there in plaintext."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class DrainArgs:
-    """How pods are moved away from a machine before it reboots into another Talos, or leaves the cluster."""
+    """How a node is drained before it reboots or is removed."""
 
     timeout: int | None = None
-    """Seconds in which the pods of a machine must be gone, within their disruption budgets; 0 moves none."""
+    """How long to wait for pods to be evicted, in seconds, respecting disruption budgets. 0 skips the drain."""
     on_timeout: Literal["stop", "continue"] | None = field(default=None, metadata={"key": "onTimeout"})
-    """Whether a machine with pods left on it stops the run, and is let take pods again, or goes on all the same."""
+    """What to do if pods remain after the timeout: uncordon the node and stop the update, or continue anyway."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class FilesystemVolumeArgs:
-    """A volume with a filesystem, mounted at /var/mnt/<name>. It can grow."""
+    """A block storage volume with a filesystem, mounted at /var/mnt/<name>."""
 
     size: int
-    """Its size in GB."""
+    """The volume size in GB, which must differ from the node's other block volumes. It can only grow."""
     iops: Literal[5000, 15000] | None = None
-    """How many operations a second it takes."""
+    """The volume's I/O operations per second."""
     adopt: str | None = None
-    """The volume that is there already, with what is on it: the stack takes it over. Take this out afterwards."""
+    """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
     filesystem: Literal["xfs", "ext4"] | None = None
-    """The filesystem."""
+    """The filesystem to format the volume with."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class FirewallArgs:
-    """The ingress firewall of every node: what is not let in here is dropped. The nodes reach each other anyway: the
-    Talos API, trustd, the kubelet, the pod network; only control planes reach etcd. The load balancers reach the
-    Kubernetes API, and so do pods."""
+    """The ingress firewall on every node. Traffic that is not allowed here is dropped. Nodes can always reach each
+    other's Talos API, trustd, kubelet and pod network, and control plane nodes can reach etcd. Load balancers and
+    pods can reach the Kubernetes API."""
 
     talos_api: str | Sequence[str] = field(metadata={"key": "talosApi"})
-    """Where operators and this program reach the Talos API from. Without it nobody could change a node again."""
+    """The networks that may reach the Talos API. Include operators and wherever Pulumi runs, or nobody can change
+    the nodes again."""
     kubernetes_api: str | Sequence[str] | None = field(default=None, metadata={"key": "kubernetesApi"})
-    """Where the Kubernetes API is reached from without the load balancers in between."""
+    """The networks that may reach the Kubernetes API directly, without going through the load balancers."""
     kubelet: str | Sequence[str] | None = None
-    """Where kubelets are asked from, such as by monitoring outside of the cluster."""
+    """The networks that may reach the kubelets, such as an external monitoring system."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class GatewayArgs:
-    """The public gateway: the only way out of the private network, and into it."""
+    """The public gateway, which is the only route into and out of the private network."""
 
     address: str
-    """Its public address. It is in the certificates of the machines, so it is reserved before they are made."""
+    """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
     ip: str | None = None
-    """The id of that address (`scw vpc-gw ip create`). The gateway is made with it, unless platform.foundation or
-    platform.privateNetwork has one already."""
+    """The ID of the public address, from `scw vpc-gw ip create`. Required to create a gateway, and not allowed with
+    `platform.foundation` or `platform.privateNetwork`."""
     type: str | None = None
-    """The type of the gateway, where it is made."""
+    """The Scaleway gateway type, if the stack creates the gateway."""
     id: str | None = None
-    """The id of the gateway of platform.privateNetwork, for talosApi.open: true."""
+    """The ID of the existing gateway of `platform.privateNetwork`. Required for `talosApi.open: true`."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class GitopsArgs:
-    """Who takes over what comes after the cluster: the objects with which it starts."""
+    """The initial objects that hand the cluster over to Argo CD or Flux."""
 
     tool: Literal["argocd", "flux"]
-    """Argo CD or Flux; a chart or a folder installs it."""
+    """The GitOps tool. It must be installed by one of the charts or folders."""
     repository: str
-    """The Git repository. Over ssh it is read with the stack's secret gitopsKey, a private key."""
+    """The Git repository URL. An ssh:// URL is read with the private key in the stack secret `gitopsKey`."""
     path: str
-    """The folder in it."""
+    """The directory in the repository to sync."""
     revision: str
-    """A branch, the whole hash of a commit, or a whole reference such as refs/tags/v1.2.0."""
+    """A branch name, a full commit hash, or a full reference such as refs/tags/v1.2.0."""
     known_hosts: Sequence[str] | None = field(default=None, metadata={"key": "knownHosts"})
-    """The repository's host keys for Flux, as ssh-keyscan prints them."""
+    """The repository's SSH host keys, as printed by `ssh-keyscan`. Only for Flux over SSH, which needs them."""
     prune: bool | None = None
-    """Whether what leaves the repository is deleted from the cluster."""
+    """Delete objects from the cluster when they are removed from the repository."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ImageArgs:
-    """What is built into a boot image and an installer: one schematic of the Image Factory."""
+    """The contents of a boot image and installer. Each image is one Image Factory schematic."""
 
     talos: str | None = None
-    """A newer Talos release than that of the other nodes, to try it on these first."""
+    """A newer Talos version for the nodes that use this image, to test it there first. Defaults to
+    `versions.talos`."""
     architecture: Literal["amd64", "arm64"] | None = None
-    """The processors of its nodes, where they are not those of the cluster."""
+    """The CPU architecture of the nodes that use this image. Defaults to the cluster's `architecture`."""
     overlay: OverlayArgs | None = None
-    """What boards need that do not boot by themselves."""
+    """The overlay for a single-board computer."""
     extensions: Sequence[str] | None = None
-    """System extensions, such as siderolabs/qemu-guest-agent. Kept sorted: the schematic's id depends on it."""
+    """System extensions to include, such as siderolabs/qemu-guest-agent. The order does not matter."""
     extra_kernel_args: Sequence[str] | None = field(default=None, metadata={"key": "extraKernelArgs"})
-    """Kernel arguments. They belong here only, never in a patch."""
+    """Extra kernel arguments. Set them here, not in a patch."""
     secure_boot: bool | None = field(default=None, metadata={"key": "secureBoot"})
-    """Whether image and installer are the signed ones."""
+    """Use the signed Secure Boot image and installer."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class InstanceArgs:
-    """An Instance that is there already, with what belongs to it alone."""
+    """The IDs of an existing Instance and of the resources that belong only to it."""
 
     id: str
-    """The Instance (`scw instance server list`)."""
+    """The Instance ID, from `scw instance server list`."""
     private_nic: str = field(metadata={"key": "privateNic"})
-    """Its network card in the private network (`scw instance private-nic list`)."""
+    """The ID of the Instance's private NIC, from `scw instance private-nic list`."""
     address: str
-    """The address that is reserved for it there (`scw ipam ip list`)."""
+    """The ID of the Instance's reserved private address, from `scw ipam ip list`."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class KubeadmArgs:
-    """A cluster that lives, and is never bootstrapped. The section goes when the last of its machines is gone."""
+    """An existing kubeadm cluster to migrate. It is never bootstrapped. Remove this when its last machine is
+    gone."""
 
     nodes: Sequence[KubeadmNodeArgs]
-    """The machines that are, or were, kubeadm's. Each stays until a node that `replaces` it has joined."""
+    """The current and former kubeadm machines. Each one stays until the node that `replaces` it has joined."""
     up_to: str | None = field(default=None, metadata={"key": "upTo"})
-    """The last node that joins for now, in the order of the move; all of them when left out."""
+    """Pause the migration after this node has joined. By default, all nodes join."""
     configuration: str | None = None
-    """A file, relative to the checkout, with its ClusterConfiguration, for the preview. `up` asks the cluster."""
+    """A file with the cluster's ClusterConfiguration, relative to the project. Only previews use it, because an
+    update reads the configuration from the cluster."""
     evidence: str | None = None
-    """A folder, relative to the checkout, with what machines say of themselves for the preflight."""
+    """A directory with data collected from the machines for the preflight checks, relative to the project."""
     waivers: Sequence[PreflightWaiverArgs] | None = None
-    """Findings of the preflight that are right here, each with its reason. All others stop the first machine."""
+    """Preflight findings to accept. Any other finding stops the migration before the first node."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class KubeadmNodeArgs:
-    """A machine that kubeadm set up."""
+    """A machine of the kubeadm cluster."""
 
     name: str
-    """Its Node's name in Kubernetes."""
+    """The name of the machine's Node in Kubernetes."""
     role: Literal["controlplane", "worker"]
-    """Whether it runs etcd and the API: controlplane or worker."""
+    """Whether the machine is a control plane node, which runs etcd and the API server, or a worker."""
     address: str
-    """Its own address: a control plane's advertise address."""
+    """The machine's IPv4 address. For a control plane node, this is its advertise address."""
     server: str | None = None
-    """The id of its server on OpenStack, which the run then stops; a person switches the machine off when left
-    out."""
+    """The ID of the machine's OpenStack server, so that the update can stop it. If omitted, you are asked to power
+    the machine off."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class KubeletArgs:
-    """Settings of the kubelets."""
+    """Kubelet settings."""
 
     serving_certificates: ServingCertificatesArgs | None = field(default=None, metadata={"key": "servingCertificates"})
-    """Serving certificates of the cluster's CA, rotated, with approver and metrics-server at pinned versions."""
+    """Give kubelets rotating serving certificates signed by the cluster CA, and install the certificate approver and
+    metrics-server."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class LinkArgs:
-    """How a machine is connected."""
+    """The primary network link of a node, which holds its address."""
 
     name: str
-    """The name of the bond, or of the port where there is no bond."""
+    """The name of the bond, or of the port if there is no bond."""
     bond: BondArgs | None = None
-    """The ports it is made of."""
+    """Make the link a bond of several ports. If omitted, the link is a single port."""
     vlan: VlanArgs | None = None
-    """The VLAN that holds the machine's address; without one the link itself holds it."""
+    """The VLAN that holds the node's address. If omitted, the address is on the link itself."""
     mtu: int | None = None
-    """The largest packet in bytes; 1500 when left out."""
+    """The link's MTU in bytes. Defaults to 1500."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ManifestsArgs:
-    """Objects that a new cluster has at once, and that each up keeps as they are here."""
+    """Kubernetes objects that are applied when the cluster is created, and reconciled on every update."""
 
     charts: Mapping[str, ChartArgs] | None = None
-    """Charts by the names of their releases."""
+    """Helm charts, keyed by release name."""
     folders: Sequence[str] | None = None
-    """Folders below patches/manifests/ whose YAML is used as it is, or as a template."""
+    """Directories under patches/manifests/ whose YAML files and templates are applied."""
     gitops: GitopsArgs | None = None
-    """The hand-off to Argo CD or Flux."""
+    """Bootstrap Argo CD or Flux from a Git repository."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class NetworkDeviceArgs:
-    """One more network interface, behind the one with the node's address. otherLinks says what it is for."""
+    """An additional network device, after the primary one. Configure its addresses in `otherLinks`."""
 
     bridge: str | None = None
-    """The bridge it is on, where it is not platform.bridge."""
+    """The bridge to attach the device to. Defaults to `platform.bridge`."""
     vlan: int | None = None
-    """Its VLAN tag; none when left out."""
+    """The VLAN tag. By default, the device is untagged."""
     mac: str | None = None
-    """Its MAC address; Proxmox VE makes one up."""
+    """The device's MAC address. By default, Proxmox VE generates one."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OidcArgs:
-    """Who may log in to the API server with tokens of an OpenID Connect provider."""
+    """OpenID Connect authentication for the Kubernetes API server."""
 
     issuer: str
-    """The provider's URL, as it is in the tokens."""
+    """The issuer URL, exactly as it appears in the tokens."""
     client_id: str = field(metadata={"key": "clientId"})
-    """The client the tokens are for."""
+    """The client ID that the tokens must be issued for."""
     username_claim: str | None = field(default=None, metadata={"key": "usernameClaim"})
-    """The claim with the user's name; Kubernetes's default is sub."""
+    """The claim to use as the user name. Kubernetes's default is sub."""
     username_prefix: str | None = field(default=None, metadata={"key": "usernamePrefix"})
-    """Put before every user's name; - for nothing."""
+    """A prefix for every user name. Use - for no prefix."""
     groups_claim: str | None = field(default=None, metadata={"key": "groupsClaim"})
-    """The claim with the user's groups."""
+    """The claim that lists the user's groups."""
     groups_prefix: str | None = field(default=None, metadata={"key": "groupsPrefix"})
-    """Put before every group's name."""
+    """A prefix for every group name."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OpenStackNodeArgs:
-    """A server."""
+    """An OpenStack server."""
 
     name: str
-    """Its host name, and its identity: another name is another machine."""
+    """The node's hostname, which is also its identity: a different name is a different node."""
     role: str | None = None
-    """What it is for: controlplane, worker, system for a worker with what the cluster itself needs, or one of
-    roles."""
+    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     address: str | Sequence[str] | None = None
-    """Its own address, the only source for machine and machine configuration: one, or a list of one of IPv4 and one
-    of IPv6. At the first it is reached."""
+    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
+    The node is reached at the first one."""
     zone: str | None = None
-    """The zone it is in, one of `zones`."""
+    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: str | None = None
-    """The image it boots and installs, one of `images`."""
+    """The image that the node boots and installs, which must be a key of `images`."""
     interface: str | None = None
-    """Its network interface, where network.interface does not name it."""
+    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
     other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """More links by name, such as for storage, and VLANs on the link of its address."""
+    """Additional links by name, such as a storage network or more VLANs on the primary link."""
     retire: bool | None = None
-    """Whether it leaves the cluster: pods move away, it leaves etcd and is reset. After that run its entry can
-    go."""
+    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
+    update."""
     replaces: str | None = None
-    """The machine of `kubeadm.nodes` whose place it takes: that one leaves when this one has joined."""
+    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
+    joined."""
     disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """What opens its disks, which are encrypted then. Decide it before the machine is installed."""
+    """Encrypt the node's disks with these keys. Set this before the node is installed."""
     data: Mapping[str, Any] | None = None
-    """Values of your own for its templates."""
+    """Free-form values for this node's patch templates."""
     flavor: str | None = None
-    """The name of its flavor; Talos needs 2 processors and 2 GiB on a control plane, 1 GiB on a worker."""
+    """The flavor name. Talos needs 2 vCPUs and 2 GiB of memory on a control plane node, and 1 GiB on a worker."""
     availability_zone: str | None = field(default=None, metadata={"key": "availabilityZone"})
-    """The availability zone it is in, where it is not platform.availabilityZone."""
+    """The server's availability zone. Defaults to `platform.availabilityZone`."""
     boot_volume: BootVolumeArgs | None = field(default=None, metadata={"key": "bootVolume"})
-    """The volume it boots from, where it is not platform.bootVolume."""
+    """The volume that the server boots from. Defaults to `platform.bootVolume`."""
     volumes: Mapping[str, DataVolumeArgs] | None = None
-    """The volumes of a worker by name. They are deleted with its entry, and kept when the server is replaced."""
+    """A worker's data volumes by name. They are kept when the server is replaced, and deleted with their entry."""
     adopt: str | None = None
-    """The server that is there already, on its port: the stack takes it over as it is. Take this out afterwards."""
+    """The ID of an existing server to import into the stack unchanged; requires `port`. Remove this key after the
+    import."""
     port: str | None = None
-    """A port that exists, with this address, such as that of a server before. One is made when left out."""
+    """The ID of an existing port with the node's address, such as a previous server's. By default, one is
+    created."""
     count: int | None = None
-    """How many machines this entry is, with numbers behind the name."""
+    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
+    number."""
     from_: int | None = field(default=None, metadata={"key": "from"})
-    """The first of these numbers; 1 when left out."""
+    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OpenStackSettingsArgs:
-    """One project in one region. The secret of who asks is openstackSecret in the stack's encrypted
-    configuration."""
+    """One OpenStack project in one region. The password or credential secret is the stack secret
+    `openstackSecret`."""
 
     kind: Literal["openstack"] = "openstack"
-    """Servers of OpenStack."""
+    """Create the nodes as OpenStack servers."""
     auth_url: str = field(metadata={"key": "authUrl"})
-    """The URL of the identity service."""
+    """The URL of the Keystone identity service."""
     region: str
-    """The region that everything is in."""
+    """The region to create all resources in."""
     application_credential: str | None = field(default=None, metadata={"key": "applicationCredential"})
-    """The id of the application credential that asks; it knows its project."""
+    """The ID of the application credential to authenticate with, which determines the project. Set either this or
+    `user`."""
     user: UserArgs | None = None
-    """The user who asks, where that is no application credential."""
+    """The user to authenticate as. Set either this or `applicationCredential`."""
     insecure: bool | None = None
-    """Whether to accept certificates of the cloud that no trusted CA has signed."""
+    """Skip TLS certificate verification for the OpenStack APIs."""
     network: SubnetArgs | None = None
-    """The network of the servers. One is made when left out, with a subnet, of which the cloud takes addresses for
-    itself from the last quarter, and a router."""
+    """An existing network for the servers. By default, a network, subnet and router are created, and the cloud takes
+    its own addresses from the last quarter of the subnet."""
     external_network: str | None = field(default=None, metadata={"key": "externalNetwork"})
-    """The external network that the router leads to, where the network is made."""
+    """The ID of the external network for the new router. Required unless `network` names an existing network."""
     image_format: Literal["qcow2", "raw"] | None = field(default=None, metadata={"key": "imageFormat"})
-    """The format of the boot images; clouds with Ceph prefer raw."""
+    """The format of the boot images. Clouds that use Ceph prefer raw."""
     availability_zone: str | None = field(default=None, metadata={"key": "availabilityZone"})
-    """The availability zone of the servers, where a node names no other."""
+    """The default availability zone for servers. A node can override it."""
     server_groups: ServerGroupsArgs | None = field(default=None, metadata={"key": "serverGroups"})
-    """How servers are spread over hosts. A server enters its group when it is made."""
+    """How servers are spread across hosts. A server joins its group only when it is created."""
     boot_volume: BootVolumeArgs | None = field(default=None, metadata={"key": "bootVolume"})
-    """The volume that each server boots from; the disk of its flavor when left out."""
+    """The default boot volume for servers. If omitted, servers boot from their flavor's disk."""
     security_groups: Sequence[str] | None = field(default=None, metadata={"key": "securityGroups"})
-    """More security groups of the workers, such as one that lets users in. Each server has one for the cluster."""
+    """The IDs of extra security groups for workers, such as for user traffic. Every server also gets the cluster's
+    own group."""
     routes_pods: bool | None = field(default=None, metadata={"key": "routesPods"})
-    """Whether pods reach each other without a tunnel, as with Cilium's native routing: ports then let them pass."""
+    """Allow pod addresses on the servers' ports, for a CNI that does not tunnel, such as Cilium with native
+    routing."""
     load_balancer: bool | None = field(default=None, metadata={"key": "loadBalancer"})
-    """Whether to make a load balancer for the Kubernetes API, at the address in apiServer.loadBalancers."""
+    """Create a load balancer for the Kubernetes API, at the address in `apiServer.loadBalancers`."""
     load_balancer_pool: str | None = field(default=None, metadata={"key": "loadBalancerPool"})
-    """The pool of a load balancer that exists, such as the one of a kubeadm cluster: control planes are its
-    members."""
+    """The ID of an existing load balancer pool, such as a kubeadm cluster's, to add the control plane nodes to."""
     vip_port: str | None = field(default=None, metadata={"key": "vipPort"})
-    """The port that keeps network.vip for the control planes, where there is one. One is made when left out."""
+    """The ID of an existing port that reserves `network.vip`. By default, one is created."""
     floating_address: str | None = field(default=None, metadata={"key": "floatingAddress"})
-    """A floating address of the project that leads to the load balancer, or else to the VIP."""
+    """A floating IP of the project to attach to the load balancer or, without one, to the VIP."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OtherLinkArgs:
-    """One more link of a machine: a port by the kernel's name, unless it says what else it is."""
+    """An additional link. It is the physical port of that kernel name, unless port, bond, bridge or dummy is set."""
 
     addresses: Sequence[str] | None = None
-    """Its addresses, each with the prefix length of its network."""
+    """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
     dhcp: bool | None = None
-    """Whether it asks a DHCP server; the default route that comes with the address stays behind the node's own."""
+    """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
     routes: Sequence[RouteArgs] | None = None
-    """What is reached through it beside its own networks."""
+    """Static routes to networks that are reached through this link."""
     mtu: int | None = None
-    """The largest packet in bytes; 1500 when left out."""
+    """The MTU in bytes. Defaults to 1500."""
     port: SelectedPortArgs | None = None
-    """The port it is, where the kernel's name is not sure."""
+    """Select the physical port by hardware, for when its kernel name is not stable."""
     bond: BondArgs | None = None
-    """The ports it is made of."""
+    """Make this link a bond of several ports."""
     bridge: BridgeArgs | None = None
-    """What it connects."""
+    """Make this link a bridge."""
     dummy: bool | None = None
-    """Whether it is no port at all: an address that is there whatever the cables do."""
+    """Make this a dummy link, whose addresses do not depend on any cable and may be the same on many nodes."""
     vlans: Sequence[OtherVlanArgs] | None = None
-    """The tagged networks on it. The link of the node's own address can be here for them alone."""
+    """Tagged VLANs on this link. The node's primary link may be listed in `otherLinks` with only this key."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OtherVlanArgs:
-    """A tagged network on a link."""
+    """A tagged VLAN on an additional link."""
 
     addresses: Sequence[str] | None = None
-    """Its addresses, each with the prefix length of its network."""
+    """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
     dhcp: bool | None = None
-    """Whether it asks a DHCP server; the default route that comes with the address stays behind the node's own."""
+    """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
     routes: Sequence[RouteArgs] | None = None
-    """What is reached through it beside its own networks."""
+    """Static routes to networks that are reached through this link."""
     mtu: int | None = None
-    """The largest packet in bytes; 1500 when left out."""
+    """The MTU in bytes. Defaults to 1500."""
     id: int
-    """Its number."""
+    """The VLAN ID."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OverlayArgs:
-    """What a single-board computer needs to boot, as the Image Factory has it."""
+    """An Image Factory overlay, which a single-board computer needs in order to boot."""
 
     image: str
-    """The overlay's image."""
+    """The overlay image, such as siderolabs/sbc-raspberrypi."""
     name: str
-    """Which of its boards."""
+    """The name of the board within the overlay, such as rpi_generic."""
     options: Mapping[str, Any] | None = None
-    """Options of that board."""
+    """Board-specific overlay options."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class OwnRoleArgs:
-    """A role of your own: what its machines have in common. Its patches are in `patches/role/<name>/`."""
+    """A custom role, with the settings that its nodes share. Its patches are in `patches/role/<name>/`."""
 
     machine_type: Literal["controlplane", "worker"] | None = field(default=None, metadata={"key": "machineType"})
-    """What Talos calls its machines."""
+    """The Talos machine type of the role's nodes."""
     labels: Mapping[str, str] | None = None
-    """Labels of their Nodes."""
+    """Kubernetes labels for the role's Nodes."""
     taints: Mapping[str, str] | None = None
-    """Taints of their Nodes, by key: the effect, or value:effect."""
+    """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Mapping[str, Any] | None = None
-    """What each node of the role has, where neither the node nor its zone says it: any key of a node."""
+    """Default values for any node key. A node's own entry and its zone's `nodes` take precedence."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class PciDeviceArgs:
-    """A device of the host that is passed through, by its resource mapping."""
+    """A host PCI device to pass through to the VM."""
 
     mapping: str
-    """The resource mapping, one of platform.pciMappings."""
+    """The name of the device's resource mapping, which must be listed in `platform.pciMappings`."""
     device: (
         Literal[
             "hostpci0",
@@ -681,182 +698,184 @@ class PciDeviceArgs:
         ]
         | None
     ) = None
-    """The slot in the VM; the first that is free, from hostpci0, when left out."""
+    """The VM's PCI slot. Defaults to the first free slot, starting at hostpci0."""
     pcie: bool | None = None
-    """Whether it is a PCI Express device."""
+    """Pass the device through as PCI Express."""
     rombar: bool | None = None
-    """Whether its ROM is visible to the VM."""
+    """Make the device's ROM visible to the VM."""
     xvga: bool | None = None
-    """Whether it is the VM's primary graphics card."""
+    """Use the device as the VM's primary GPU."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class PlacementGroupsArgs:
-    """Whether the Instances of a role must be on hosts of their own (enforced), or where there are enough."""
+    """Placement group modes. enforced requires separate hosts, and optional only prefers them."""
 
     controlplane: Literal["enforced", "optional"] | None = None
-    """Control planes: two on one host are two votes of etcd that go down together."""
+    """The mode for control plane nodes. Two on one host would be two etcd members that fail together."""
     worker: Literal["enforced", "optional"] | None = None
-    """Workers."""
+    """The mode for workers. By default, they share hosts only if there are not enough."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class PreflightWaiverArgs:
-    """One check of the preflight that may find something, of one object or of all."""
+    """Accepts the findings of one migration preflight check, for one object or for all."""
 
     check: str
-    """The id of the check, in brackets at the end of its findings."""
+    """The check id, shown in brackets at the end of each finding."""
     object: str | None = None
-    """The object or the machine it is waived for; all of them when left out."""
+    """The object or machine that the waiver applies to. Defaults to all of them."""
     reason: str
-    """Why this is right here."""
+    """Why the finding is acceptable."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ProxmoxNodeArgs:
-    """A virtual machine."""
+    """A Proxmox VE virtual machine."""
 
     name: str
-    """Its host name, and its identity: another name is another machine."""
+    """The node's hostname, which is also its identity: a different name is a different node."""
     role: str | None = None
-    """What it is for: controlplane, worker, system for a worker with what the cluster itself needs, or one of
-    roles."""
+    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     address: str | Sequence[str] | None = None
-    """Its own address, the only source for machine and machine configuration: one, or a list of one of IPv4 and one
-    of IPv6. At the first it is reached."""
+    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
+    The node is reached at the first one."""
     zone: str | None = None
-    """The zone it is in, one of `zones`."""
+    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: str | None = None
-    """The image it boots and installs, one of `images`."""
+    """The image that the node boots and installs, which must be a key of `images`."""
     interface: str | None = None
-    """Its network interface, where network.interface does not name it."""
+    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
     other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """More links by name, such as for storage, and VLANs on the link of its address."""
+    """Additional links by name, such as a storage network or more VLANs on the primary link."""
     retire: bool | None = None
-    """Whether it leaves the cluster: pods move away, it leaves etcd and is reset. After that run its entry can
-    go."""
+    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
+    update."""
     replaces: str | None = None
-    """The machine of `kubeadm.nodes` whose place it takes: that one leaves when this one has joined."""
+    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
+    joined."""
     disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """What opens its disks, which are encrypted then. Decide it before the machine is installed."""
+    """Encrypt the node's disks with these keys. Set this before the node is installed."""
     data: Mapping[str, Any] | None = None
-    """Values of your own for its templates."""
+    """Free-form values for this node's patch templates."""
     cores: int | None = None
-    """Processor cores; Talos needs 2 on a control plane."""
+    """The number of CPU cores. Talos needs at least 2 on a control plane node."""
     memory: int | None = None
-    """Memory in MiB, fixed; Talos needs 2048 on a control plane, 1024 on a worker."""
+    """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
     disk_size: int | None = field(default=None, metadata={"key": "diskSize"})
-    """The system disk in GiB; Talos needs 10."""
+    """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
     vm_id: int | None = field(default=None, metadata={"key": "vmId"})
-    """The VM's id, 100 or more; the last octet of its address when left out."""
+    """The VM ID, at least 100. Defaults to the last octet of the node's address."""
     host: str | None = None
-    """The Proxmox node it is made on, where it is not platform.host."""
+    """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing
+    VM."""
     bios: Literal["ovmf", "seabios"] | None = None
-    """Its firmware: UEFI, or the BIOS of old. With another one it is another VM."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
     cpu: str | None = None
-    """Its CPU type, where it is not platform.cpu."""
+    """The VM's CPU type. Defaults to `platform.cpu`."""
     pci: Sequence[PciDeviceArgs] | None = None
-    """Devices of the host that are passed through."""
+    """Host PCI devices to pass through to the VM."""
     volumes: Mapping[str, DataDiskArgs] | None = None
-    """Its other disks by name; only workers mount some. They are the VM's: who deletes it deletes them."""
+    """Data disks by name, which only workers can mount. They belong to the VM and are deleted with it."""
     mac: str | None = None
-    """The MAC address of its network interface, where a switch or a DHCP server knows it; Proxmox VE makes one
-    up."""
+    """The MAC address of eth0, for when a switch or DHCP server needs a fixed one. By default, Proxmox VE generates
+    one."""
     network_devices: Sequence[NetworkDeviceArgs] | None = field(default=None, metadata={"key": "networkDevices"})
-    """More network interfaces: eth1, eth2 and so on. They can come and go while it runs."""
+    """Additional network devices, which become eth1, eth2 and so on. They can be changed while the VM runs."""
     adopt: bool | None = None
-    """Whether the VM with its vmId is there already: the stack takes it over as it is. Take this out afterwards."""
+    """Import the existing VM with this `vmId` into the stack unchanged. Remove this key after the import."""
     tpm: bool | None = None
-    """Whether it has a TPM 2.0, with which disk encryption can seal a key. Decide it before the VM is made."""
+    """Add a TPM 2.0, which can seal a disk encryption key. Set this before the VM is created."""
     count: int | None = None
-    """How many machines this entry is, with numbers behind the name."""
+    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
+    number."""
     from_: int | None = field(default=None, metadata={"key": "from"})
-    """The first of these numbers; 1 when left out."""
+    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ProxmoxSettingsArgs:
-    """One Proxmox VE cluster, reached through its API. The token comes from the stack's encrypted configuration."""
+    """One Proxmox VE cluster. The API token is the stack secret `proxmoxApiToken`."""
 
     kind: Literal["proxmox"] = "proxmox"
-    """Virtual machines of Proxmox VE."""
+    """Create the nodes as Proxmox VE virtual machines."""
     endpoint: str
-    """The API's URL."""
+    """The URL of the Proxmox VE API."""
     insecure: bool | None = None
-    """Whether to accept an API certificate that no trusted CA has signed."""
+    """Skip TLS certificate verification for the Proxmox VE API."""
     host: str
-    """The Proxmox node that VMs are made on, where a node names no other."""
+    """The default Proxmox host to create VMs on. A node can override it."""
     datastore: str
-    """Where the VMs' disks live."""
+    """The datastore for the VM disks."""
     image_datastore: str | None = field(default=None, metadata={"key": "imageDatastore"})
-    """Where boot images are downloaded to; it must allow the content type import."""
+    """The datastore that boot images are downloaded to. It must allow the content type import."""
     shared_datastores: Sequence[str] | None = field(default=None, metadata={"key": "sharedDatastores"})
-    """Which of datastore and imageDatastore all hosts share, such as NFS: one download of an image serves them
-    all."""
+    """Which of `datastore` and `imageDatastore` all hosts share, such as over NFS. An image on a shared datastore is
+    downloaded only once."""
     image_format: Literal["qcow2", "raw"] | None = field(default=None, metadata={"key": "imageFormat"})
-    """The format of the boot images: qcow2 or raw."""
+    """The format of the boot images."""
     bridge: str | None = None
-    """The bridge the VMs' network interface is on."""
+    """The bridge for each VM's primary network device."""
     vlan: int | None = None
-    """The VLAN tag of that interface."""
+    """The VLAN tag for each VM's primary network device. By default, it is untagged."""
     dhcp: bool | None = None
-    """Whether a DHCP server gives each VM its address, which is reserved there for the node's mac. Without it a
-    cloud-init drive does."""
+    """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
     pool: str | None = None
-    """The resource pool of the VMs; one with the cluster's name when left out."""
+    """The resource pool for the VMs. Defaults to a pool named after the cluster."""
     cpu: str | None = None
-    """The CPU type of the VMs, where a node names no other."""
+    """The default CPU type for VMs, which must support x86-64-v2. A node can override it."""
     pci_mappings: Sequence[str] | None = field(default=None, metadata={"key": "pciMappings"})
-    """PCI resource mappings that exist in this Proxmox cluster and that nodes may use."""
+    """The existing PCI resource mappings in the Proxmox cluster that nodes may use."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ProxyArgs:
-    """How machines reach what is outside of the site."""
+    """The HTTP proxy for outbound connections from nodes."""
 
     http: str | None = None
-    """The proxy for http:// URLs."""
+    """The proxy for http:// URLs, including its port."""
     https: str | None = None
-    """The proxy for https:// URLs."""
+    """The proxy for https:// URLs, including its port."""
     no_proxy: Sequence[str] | None = field(default=None, metadata={"key": "noProxy"})
-    """More hosts to reach without the proxy; the cluster's own networks, names and endpoint always are."""
+    """Extra hosts to reach without the proxy. The cluster's own networks, names and endpoint are always included."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ResetArgs:
-    """How a machine is reset that leaves the cluster."""
+    """How a node is reset when it is removed from the cluster."""
 
     system_labels_to_wipe: Sequence[str] | None = field(default=None, metadata={"key": "systemLabelsToWipe"})
-    """The system partitions that are wiped; without any the whole system disk, and nothing boots from it. EPHEMERAL
-    includes ETCD, CRI, KUBELET and LOG where a node has them as partitions."""
+    """The system partitions to wipe, where EPHEMERAL includes any ETCD, CRI, KUBELET and LOG partitions. An empty
+    list wipes the whole system disk, which then no longer boots."""
     reboot: bool | None = None
-    """Whether it boots again; otherwise it is switched off."""
+    """Reboot the node after the reset. If false, the node is powered off."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class RolloutArgs:
-    """How changes are rolled out to running machines."""
+    """How changes are rolled out to running nodes."""
 
     apply_mode: Literal["auto", "no_reboot", "reboot", "staged"] | None = field(
         default=None, metadata={"key": "applyMode"}
     )
-    """How Talos takes a new configuration; auto reboots only where it must. Control planes go one at a time
-    always."""
+    """How a changed config is applied: auto reboots only if needed, reboot always does, no_reboot never does, and
+    staged waits for you to reboot the node. Control plane nodes always change one at a time."""
     workers_at_once: int | None = field(default=None, metadata={"key": "workersAtOnce"})
-    """How many workers change at the same time."""
+    """The number of workers to update in parallel."""
     timeout: int | None = None
-    """Seconds to wait for one machine to be back and healthy."""
+    """How long to wait for one node to come back and be healthy, in seconds."""
     drain: DrainArgs | None = None
-    """How pods are moved away before an upgrade of Talos."""
+    """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: ResetArgs | None = None
-    """How a machine is reset that leaves the cluster."""
+    """How nodes are reset when they are removed from the cluster."""
     staged: bool | None = None
-    """Whether Talos installs an upgrade while it boots, not while it runs; that takes two reboots. It has no effect
-    from contract v1.14 on, where Talos cannot stage an upgrade."""
+    """Install Talos upgrades during boot rather than on the running system, which takes two reboots. This has no
+    effect from contract v1.14 on, where Talos cannot stage an upgrade."""
     accept_quorum_loss: bool | None = field(default=None, metadata={"key": "acceptQuorumLoss"})
-    """For two control planes by design: lets one of them go down, although etcd stops until it is back."""
+    """With exactly two control plane nodes, allow one to go down even though etcd stops until it is back."""
     accept_unreadable_secrets: bool | None = field(default=None, metadata={"key": "acceptUnreadableSecrets"})
-    """Lets one run turn encryption at rest on, although API servers without the key cannot read new Secrets then."""
+    """Allow one update to enable encryption at rest, even though API servers without the key cannot read new Secrets
+    in the meantime."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -864,178 +883,179 @@ class RootVolumeArgs:
     """The volume that an Instance boots from."""
 
     size: int
-    """Its size in GB; Talos needs 10."""
+    """The volume size in GB. Talos needs at least 10."""
     type: Literal["sbs_volume", "l_ssd"] | None = None
-    """Block storage, or the disk of its host, which some types of Instances have."""
+    """The storage type: sbs_volume (block storage) or l_ssd (a local disk, on Instance types that have one)."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class RotationsArgs:
-    """How often each of these was rotated. One more is a rotation, which the next up carries out."""
+    """Rotation counters. Incrementing one makes the next update rotate that secret."""
 
     talos: int | None = None
-    """The CA of the Talos API: of the machines and of who may call them."""
+    """How often the Talos API CA was rotated. It signs the node and talosconfig certificates."""
     kubernetes: int | None = None
-    """The CA of Kubernetes: of its API servers, kubelets and administrators."""
+    """How often the Kubernetes CA was rotated. It signs the API server, kubelet and kubeconfig certificates."""
     token: int | None = None
-    """The bootstrap token, with which new machines join."""
+    """How often the bootstrap token was rotated. New nodes use it to join the cluster."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class RouteArgs:
-    """Where packets go that are for another network."""
+    """A static route."""
 
     to: str
-    """The network."""
+    """The destination network in CIDR notation. A default route is not allowed here."""
     via: str
-    """The router, which is on the link's own network."""
+    """The gateway address, which must be in one of the link's networks."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ScalewayNodeArgs:
-    """An Instance without a public address."""
+    """A Scaleway Instance without a public address."""
 
     name: str
-    """Its host name, and its identity: another name is another machine."""
+    """The node's hostname, which is also its identity: a different name is a different node."""
     role: str | None = None
-    """What it is for: controlplane, worker, system for a worker with what the cluster itself needs, or one of
-    roles."""
+    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     address: str | Sequence[str] | None = None
-    """Its own address, the only source for machine and machine configuration: one, or a list of one of IPv4 and one
-    of IPv6. At the first it is reached."""
+    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
+    The node is reached at the first one."""
     zone: str | None = None
-    """The zone it is in, one of `zones`."""
+    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: str | None = None
-    """The image it boots and installs, one of `images`."""
+    """The image that the node boots and installs, which must be a key of `images`."""
     interface: str | None = None
-    """Its network interface, where network.interface does not name it."""
+    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
     other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """More links by name, such as for storage, and VLANs on the link of its address."""
+    """Additional links by name, such as a storage network or more VLANs on the primary link."""
     retire: bool | None = None
-    """Whether it leaves the cluster: pods move away, it leaves etcd and is reset. After that run its entry can
-    go."""
+    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
+    update."""
     replaces: str | None = None
-    """The machine of `kubeadm.nodes` whose place it takes: that one leaves when this one has joined."""
+    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
+    joined."""
     disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """What opens its disks, which are encrypted then. Decide it before the machine is installed."""
+    """Encrypt the node's disks with these keys. Set this before the node is installed."""
     data: Mapping[str, Any] | None = None
-    """Values of your own for its templates."""
+    """Free-form values for this node's patch templates."""
     type: str | None = None
-    """The type of the Instance; Talos needs 2 processors and 2 GB on a control plane, 1 GB on a worker."""
+    """The Instance type. Talos needs 2 vCPUs and 2 GB of memory on a control plane node, and 1 GB on a worker."""
     root_volume: RootVolumeArgs | None = field(default=None, metadata={"key": "rootVolume"})
-    """The volume it boots from, where it is not platform.rootVolume."""
+    """The volume that the Instance boots from. Defaults to `platform.rootVolume`."""
     ephemeral: BlockVolumeArgs | None = None
-    """A volume for /var: images, logs and emptyDir, on a control plane etcd. On the root volume when left out."""
+    """A separate volume for /var, which holds images, logs, emptyDir volumes and etcd data. By default, /var is on
+    the root volume."""
     volumes: Mapping[str, FilesystemVolumeArgs] | None = None
-    """The volumes of a worker by name. They are deleted with its entry, and kept when the Instance is replaced."""
+    """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their entry."""
     adopt: InstanceArgs | None = None
-    """The Instance that is there already: the stack takes it over as it is. Take this out afterwards."""
+    """An existing Instance to import into the stack unchanged. Remove this key after the import."""
     count: int | None = None
-    """How many machines this entry is, with numbers behind the name."""
+    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
+    number."""
     from_: int | None = field(default=None, metadata={"key": "from"})
-    """The first of these numbers; 1 when left out."""
+    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ScalewaySettingsArgs:
-    """One project in one zone. Who asks is scalewayAccessKey with scalewaySecretKey in the stack's encrypted
-    configuration."""
+    """One Scaleway project in one zone. The API credentials are the stack secrets `scalewayAccessKey` and
+    `scalewaySecretKey`."""
 
     kind: Literal["scaleway"] = "scaleway"
-    """Instances of Scaleway."""
+    """Create the nodes as Scaleway Instances."""
     project: str
-    """The id of the project that everything is in."""
+    """The ID of the Scaleway project for all resources."""
     zone: str
-    """The zone that everything is in, with its region."""
+    """The zone for all resources, which also determines the region."""
     foundation: str | None = None
-    """The stack whose foundation the machines stand on, this one where the same file has it: in its private network,
-    behind its gateway. Without it a cluster has a private network of its own."""
+    """The stack whose foundation provides the private network and gateway; it can be this stack. By default, the
+    cluster has its own network."""
     vpc: str | None = None
-    """The VPC in which the private network is made. One is made too when left out."""
+    """The ID of the VPC to create the private network in. By default, a new VPC is created."""
     private_network: str | None = field(default=None, metadata={"key": "privateNetwork"})
-    """A private network that exists, with the addresses of network.nodes and a gateway that pushes its default
-    route. One is made when left out."""
+    """The ID of an existing private network that matches `network.nodes` and has a gateway that advertises the
+    default route. By default, a network is created."""
     gateway: GatewayArgs
-    """The public gateway."""
+    """The public gateway of the private network."""
     talos_api: TalosApiArgs | None = field(default=None, metadata={"key": "talosApi"})
-    """The way to the machines from outside."""
+    """Gateway port forwards for reaching the nodes from outside the private network. They are closed by default."""
     load_balancer: str | None = field(default=None, metadata={"key": "loadBalancer"})
-    """The type of the private load balancer to make for the Kubernetes API, at the address in
-    apiServer.loadBalancers."""
+    """The type of private load balancer to create for the Kubernetes API, at the address in
+    `apiServer.loadBalancers`. If omitted, none is created."""
     placement_groups: PlacementGroupsArgs | None = field(default=None, metadata={"key": "placementGroups"})
-    """How Instances are spread over hosts. An Instance enters its group when it is made."""
+    """How Instances are spread across hosts. An Instance joins its group only when it is created."""
     root_volume: RootVolumeArgs | None = field(default=None, metadata={"key": "rootVolume"})
-    """The volume that each Instance boots from, where a node names no other."""
+    """The default boot volume for Instances, which is 20 GB of block storage. A node can override it."""
     image_bucket: str | None = field(default=None, metadata={"key": "imageBucket"})
-    """The name of the bucket that boot images are imported from, which is made. Names are shared with all of
-    Scaleway: <cluster>-images-<beginning of the project> when left out."""
+    """The name of the bucket to create for importing boot images. Defaults to <cluster>-images-<start of the project
+    ID>, because bucket names are global."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class SecretsArgs:
-    """Where the cluster's machine secrets come from, once. The secrets themselves are in Pulumi's state only."""
+    """The source of the machine secrets when the cluster is created. They are stored only in the Pulumi state."""
 
     generate: bool | None = None
-    """Make new ones with the cluster."""
+    """Generate new machine secrets when the cluster is created. Set either this or `importFrom`."""
     import_from: str | None = field(default=None, metadata={"key": "importFrom"})
-    """A secrets.yaml, the PKI directory of a kubeadm cluster, or machineSecrets, a secret of this stack. Read
-    once."""
+    """Import the machine secrets once, from a secrets.yaml, a kubeadm PKI directory or the stack secret named
+    `machineSecrets`. Paths are relative to the project."""
     rotations: RotationsArgs | None = None
-    """What was rotated since; talos-stacks rotate-ca and rotate-token count on."""
+    """Rotation counters, which `talos-stacks rotate-ca` and `rotate-token` increment."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class SelectedPortArgs:
-    """One port by what it is, and not by the name that the kernel gives it."""
+    """A physical port, selected by its hardware rather than by its kernel name."""
 
     mac: str | None = None
-    """Its MAC address."""
+    """The port's MAC address."""
     bus_path: str | None = field(default=None, metadata={"key": "busPath"})
-    """Where it is plugged in."""
+    """The port's bus path, as shown by `talosctl get links -o yaml`."""
     driver: str | None = None
-    """The driver of the kernel, where no other port has the same."""
+    """The port's kernel driver. Use it only if no other port has the same driver."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ServerGroupsArgs:
-    """How the servers of a role keep apart: on hosts of their own, or (soft) where there are enough."""
+    """Server group policies. anti-affinity requires separate hosts, and soft-anti-affinity only prefers them."""
 
     controlplane: Literal["anti-affinity", "soft-anti-affinity"] | None = None
-    """Control planes: two on one host are two votes of etcd that go down together."""
+    """The policy for control plane nodes. Two on one host would be two etcd members that fail together."""
     worker: Literal["anti-affinity", "soft-anti-affinity"] | None = None
-    """Workers."""
+    """The policy for workers. By default, they share hosts only if there are not enough."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ServingCertificatesArgs:
-    """Versions of the manifests that kubelet serving certificates need."""
+    """The versions of the add-ons that are installed with kubelet serving certificates."""
 
     approver: str
-    """The release of kubelet-serving-cert-approver."""
+    """The kubelet-serving-cert-approver version to install."""
     metrics_server: str = field(metadata={"key": "metricsServer"})
-    """The release of metrics-server."""
+    """The metrics-server version to install."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class SubnetArgs:
-    """A network that exists."""
+    """An existing network and its subnets."""
 
     id: str
-    """The network's id."""
+    """The ID of the existing network."""
     subnet: str
-    """The id of its subnet that has the addresses of network.nodes."""
+    """The ID of the subnet that matches the IPv4 range in `network.nodes`."""
     ipv6_subnet: str | None = field(default=None, metadata={"key": "ipv6Subnet"})
-    """The id of that which has those of IPv6, where servers have some."""
+    """The ID of the subnet that matches the IPv6 range in `network.nodes`. Required if the nodes use IPv6."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TalosApiArgs:
-    """The way to the machines from outside of the private network: ports of the gateway, open to the whole
-    Internet."""
+    """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
 
     open: Literal[False, True, "during-up"] | None = None
-    """Whether they are open: true as long as it stands here, during-up while `make up` is at work. Machines are
-    reached through them then, and at their private addresses otherwise."""
+    """When the port forwards are open: always (true), only while `make up` runs (during-up), or never (false). With
+    false, nodes are reached at their private addresses."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1043,141 +1063,143 @@ class TopologyArgs:
     """A cluster: the value of the stack file key ``cluster``."""
 
     name: str
-    """The cluster's name."""
+    """The cluster's name, as used in the machine configs and in the names of platform resources."""
     versions: VersionsArgs
-    """What runs. All three are required: a version left out would be whatever a plugin takes for the newest."""
+    """The Talos and Kubernetes versions and the config contract. All are required, so that no version depends on a
+    plugin's default."""
     architecture: Literal["amd64", "arm64"] | None = None
-    """The processors of the nodes; an image can have others."""
+    """The CPU architecture of the nodes. An image can override it."""
     secrets: SecretsArgs | None = None
-    """Where the machine secrets come from; new ones unless they are imported."""
+    """The source of the machine secrets. By default, new ones are generated."""
     endpoint: str | None = None
-    """The URL of the Kubernetes API; https://<vip>:6443 when left out, on a single control plane its own address."""
+    """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the
+    only control plane node."""
     network: ClusterNetworkArgs
-    """The networks."""
+    """The node, pod and service networks, the VIP, the CNI, and the DNS, NTP, proxy and mirror settings."""
     api_server: ApiServerArgs | None = field(default=None, metadata={"key": "apiServer"})
-    """Settings of kube-apiserver."""
+    """kube-apiserver settings: certificate names, load balancers, OIDC and encryption at rest."""
     kubelet: KubeletArgs | None = None
-    """Settings of the kubelets."""
+    """Kubelet settings for all nodes."""
     manifests: ManifestsArgs | None = None
-    """What control planes make in Kubernetes beside Talos's own objects."""
+    """Helm charts and YAML manifests that the control plane nodes apply in addition to Talos's own."""
     firewall: FirewallArgs | None = None
-    """Who may open a connection to a node; everybody when left out."""
+    """The ingress firewall on every node. If omitted, all traffic is allowed."""
     image_factory: str | None = field(default=None, metadata={"key": "imageFactory"})
-    """The Image Factory that boot images and installers come from."""
+    """The URL of the Image Factory that provides the boot images and installers."""
     images: Mapping[str, ImageArgs] | None = None
-    """Images by name. default is what a node gets that names none; without an entry it is plain Talos."""
+    """Images by name. Nodes use the image named default unless they set `image`, and that is plain Talos unless you
+    define it."""
     zones: Mapping[str, ZoneArgs] | None = None
-    """Zones by name. With two or more, the loss of any one must leave a majority of etcd."""
+    """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: Mapping[str, OwnRoleArgs] | None = None
-    """Roles of your own by name, beside controlplane, system and worker."""
+    """Custom roles by name, in addition to the built-in controlplane, system and worker."""
     platform: BareMetalSettingsArgs | OpenStackSettingsArgs | ProxmoxSettingsArgs | ScalewaySettingsArgs
     """The platform that the machines run on."""
     nodes: Sequence[BareMetalNodeArgs | OpenStackNodeArgs | ProxmoxNodeArgs | ScalewayNodeArgs]
     """The nodes. Their type must match the platform."""
     kubeadm: KubeadmArgs | None = None
-    """A running kubeadm cluster that the nodes take over, one after the other."""
+    """An existing kubeadm cluster to migrate to Talos, one machine at a time."""
     allow_scheduling_on_control_planes: bool | None = field(
         default=None, metadata={"key": "allowSchedulingOnControlPlanes"}
     )
-    """Whether control planes run ordinary pods; by default only where there is no worker."""
+    """Let control plane nodes run ordinary pods. Defaults to true only if the cluster has no workers."""
     bootstrap_node: str | None = field(default=None, metadata={"key": "bootstrapNode"})
-    """The control plane that starts etcd, once; the first of the list at creation when left out."""
+    """The control plane node that bootstraps etcd when the cluster is created. Defaults to the first one listed."""
     bootstrap: BootstrapArgs | None = None
-    """How etcd starts when the cluster is created; empty when left out."""
+    """Restore etcd from a snapshot when the cluster is created. By default, etcd starts empty."""
     rollout: RolloutArgs | None = None
-    """How changes are rolled out to running machines."""
+    """How changes are rolled out to running nodes: parallelism, timeouts, draining and reboots."""
     backup: BackupArgs | None = None
-    """Where snapshots of etcd are kept. Without it none is taken before an upgrade, and up says so."""
+    """Where etcd snapshots are stored. If omitted, upgrades run without a snapshot and log a warning."""
     data: Mapping[str, Any] | None = None
-    """Values of your own for all templates."""
+    """Free-form values for all patch templates."""
     waivers: Sequence[WaiverArgs] | None = None
-    """Findings of the checks that are right here, each with its reason. What is wrong in this file cannot be
-    waived."""
+    """Findings of the machine config checks to accept. Errors in the stack file itself cannot be waived."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class UserArgs:
-    """A user of the identity service."""
+    """A Keystone user. The password is the stack secret `openstackSecret`."""
 
     name: str
-    """The user's name."""
+    """The user name."""
     project: str
-    """The name of the project that the cluster is in."""
+    """The name of the project to create the cluster in."""
     domain: str | None = None
-    """The domain of the user and of the project."""
+    """The domain of both the user and the project."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class VersionsArgs:
-    """What runs, and what the configuration is written for."""
+    """The Talos and Kubernetes versions, and the machine config version contract."""
 
     talos: str
-    """The Talos release that runs: boot image and installer. An image can name a newer one for its nodes."""
+    """The Talos version of the boot image and installer. Change it to upgrade; an image can set a newer version."""
     kubernetes: str
-    """The Kubernetes release that runs."""
+    """The Kubernetes version. Change it to upgrade, one minor version at a time."""
     contract: str
-    """The Talos minor version the cluster was created with. It stays what it was; changing it changes defaults."""
+    """The Talos minor version that the cluster was created with, which determines the machine config's format and
+    defaults. Do not change it when you upgrade."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class VlanArgs:
-    """The tagged network that the machine's address is in."""
+    """The tagged VLAN that holds the node's address."""
 
     id: int
-    """Its number."""
+    """The VLAN ID."""
     mtu: int | None = None
-    """The largest packet in bytes, where it is smaller than the link's."""
+    """The VLAN's MTU in bytes. Defaults to the link's MTU, and cannot exceed it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class VolumeArgs:
-    """A filesystem on a disk of its own, mounted at /var/mnt/<name>. Talos formats the disk when it is empty."""
+    """A filesystem on a dedicated disk, mounted at /var/mnt/<name>. Talos formats the disk if it is empty."""
 
     disk: str
-    """The name of the disk in each worker's disks."""
+    """The disk to use, by its name in each worker's `disks`."""
     min_size: str = field(metadata={"key": "minSize"})
-    """What it must have at least; it grows over the whole disk."""
+    """The minimum size with a unit, such as 100GiB. The volume grows to fill the disk."""
     filesystem: Literal["xfs", "ext4"] | None = None
-    """The filesystem."""
+    """The filesystem to format the volume with."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class WaiverArgs:
-    """One check that may find something, on one node or on all. A waiver that waives nothing is a fault itself."""
+    """Accepts the findings of one check, on one node or on all. A waiver that matches no finding is an error."""
 
     check: str | None = None
-    """The id of the check, in brackets at the end of its findings."""
+    """The check id, shown in brackets at the end of each finding."""
     node: str | None = None
-    """The node it is waived for; every node when left out."""
+    """The node that the waiver applies to. Defaults to all nodes."""
     reason: str
-    """Why this is right here, for whoever reads it next year."""
+    """Why the finding is acceptable, for future readers."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ZoneArgs:
-    """A site, a rack, an availability zone. Two zones or more are a claim: the cluster survives the loss of any
-    one."""
+    """A site, rack or availability zone. With two or more, the cluster must survive the loss of any one."""
 
     gateway: str | Sequence[str] | None = None
-    """The default route of nodes whose address the platform does not give; or a list of that of IPv4 and that of
-    IPv6, which routers can also advertise."""
+    """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
+    can be omitted if routers advertise it."""
     nameservers: Sequence[str] | None = None
-    """DNS servers of the nodes; Talos's own default when left out."""
+    """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     time_servers: Sequence[str] | None = field(default=None, metadata={"key": "timeServers"})
-    """NTP servers of the nodes; Talos's own default when left out."""
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
     proxy: ProxyArgs | None = None
-    """The HTTP proxy of the nodes."""
+    """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
     registry_mirrors: Mapping[str, Sequence[str]] | None = field(default=None, metadata={"key": "registryMirrors"})
-    """Where images of a registry are pulled from instead, in order of preference. A URL with a path is used as it
-    is: it says itself where its /v2 is. To one without, containerd adds /v2."""
+    """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
+    containerd appends /v2 to a URL without a path."""
     network: str | Sequence[str] | None = None
-    """The subnet of its nodes, where zones are routed: each has its own, inside network.nodes. Or a list of that of
-    IPv4 and that of IPv6."""
+    """The zone's own subnet within `network.nodes` if zones are routed, or a list of one IPv4 and one IPv6 subnet.
+    Omit it if the zones share a network."""
     registry_mirrors_of: str | None = field(default=None, metadata={"key": "registryMirrorsOf"})
-    """The zone whose registry mirrors its nodes use, where it has none of its own."""
+    """Use the registry mirrors of this other zone. Cannot be combined with `registryMirrors`."""
     storage: bool | None = None
-    """Whether it has a vote in the storage cluster's quorum, such as a Ceph monitor."""
+    """Whether the zone has a vote in the storage cluster's quorum, such as a Ceph monitor."""
     nodes: Mapping[str, Any] | None = None
-    """What each node in the zone has, where it does not say it itself: any key of a node."""
+    """Default values for any key of the zone's nodes. They override the role's, but not a node's own entry."""
     data: Mapping[str, Any] | None = None
-    """Values of your own for the templates of the zone's nodes."""
+    """Free-form values for the patch templates of the zone's nodes."""
