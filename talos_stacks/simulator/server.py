@@ -16,6 +16,7 @@ from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.machine.environment import MachineWorld
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine import Machine
+from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.registry import Registry
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
@@ -157,10 +158,10 @@ class World:
         await self._world.stop()
         self.journal.close()
 
-    def _all(self) -> list[Machine | KubeadmMachine]:
+    def _all(self) -> list[MachineView | KubeadmMachine]:
         return [*(self.kubeadm.machines if self.kubeadm else ()), *self._world.machines.values()]
 
-    async def _succeed(self, machine: Machine | KubeadmMachine) -> dict[str, Any] | None:
+    async def _succeed(self, machine: MachineView | KubeadmMachine) -> dict[str, Any] | None:
         """Boot Talos where an old machine stood, if it is to become one of Talos's; return what is there then."""
         hardware = self._waiting.get(machine.name)
         return await self.create(hardware) if hardware and not self._world.find(hardware["address"]) else None
@@ -169,12 +170,12 @@ class World:
         old = self.kubeadm.find(address) if self.kubeadm else None
         return old if old and old.stage != "off" else None
 
-    def _refuse_taken(self, machine: Machine | KubeadmMachine) -> None:
+    def _refuse_taken(self, machine: MachineView | KubeadmMachine) -> None:
         """An old machine does not come back where another one has taken its place."""
         if isinstance(machine, KubeadmMachine) and (other := self._world.find(machine.part.address)):
             raise ValueError(f"{machine.name} stays off: its address {machine.part.address} is {other.name}'s now")
 
-    def _find(self, name: str) -> Machine | KubeadmMachine:
+    def _find(self, name: str) -> MachineView | KubeadmMachine:
         found = self._world.find(name) or (self.kubeadm and self.kubeadm.find(name))
         if not found:
             names = ", ".join(sorted(machine.name for machine in self._all()))

@@ -8,7 +8,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import Sealed
-from talos_stacks.simulator.machine.services.etcd_client import Gateway
+from talos_stacks.simulator.machine.etcd_client import Gateway
 from tests.cli.machines import IDENTITY, Commands
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_etcd import state as etcd_state

@@ -1,1 +1,1 @@
-"""A cluster that was there before Talos: the real kubeadm's files, on machines that know nothing of Talos."""
+"""A simulated kubeadm cluster to migrate from: files written by the real kubeadm, on machines without Talos."""

@@ -1,4 +1,4 @@
-"""A whole kubeadm cluster: brought up once, before any Talos machine boots."""
+"""A simulated kubeadm cluster, which starts once, before any Talos machine boots."""
 
 import asyncio
 import shutil
@@ -15,66 +15,72 @@ from talos_stacks.simulator.kubeadm.phases import Kubeadm, KubeadmError
 from talos_stacks.simulator.kubeadm.site import Site
 from talos_stacks.simulator.tools.kubernetes import KUBEADM
 
-_UP = 180.0  # real seconds
+_START_TIMEOUT = 180.0  # real seconds
 
 
 class Cluster:
-    """Owns the machines, the address that they share, and the bootstrap token."""
+    """The machines, the VIP and the bootstrap token of a kubeadm cluster."""
 
-    def __init__(self, site: Site, vip: str = "", taken: Sequence[str] = ()) -> None:
-        """Nothing is there yet. ``vip`` is the address that keepalived holds, empty with a load balancer in front.
+    def __init__(self, site: Site, vip: str = "", reserved_names: Sequence[str] = ()) -> None:
+        """Prepare the cluster.
 
-        Machines whose names are ``taken`` by others are called kubeadm-NAME in the lab.
+        Args:
+            site: The settings and programs that the machines share.
+            vip: The address that keepalived holds. Empty if the cluster has a load balancer.
+            taken: Names that other machines use. The lab calls a kubeadm machine with such a name kubeadm-NAME.
         """
-        self._site, self._vip, self._taken = site, vip, taken
+        self._site, self._vip, self._reserved_names = site, vip, reserved_names
         self._kubeadm = Kubeadm(site.programs / KUBEADM, site.description, site.token)
         self.machines: list[KubeadmMachine] = []
         self._tasks: set[asyncio.Task[None]] = set()
-        site.world.faults.watch(self._fault_switched)
+        site.simulation.faults.watch(self._on_fault_change)
 
     def find(self, name: str) -> KubeadmMachine | None:
-        """Return a machine by name, address or uuid."""
+        """Return a machine by name, address or UUID."""
         names = ((machine, machine.describe()) for machine in self.machines)
         return next(
-            (machine for machine, known in names if name in (known["name"], known["address"], known["uuid"])), None
+            (machine for machine, details in names if name in (details["name"], details["address"], details["uuid"])),
+            None,
         )
 
     async def start(self) -> None:
-        """Bring it up; raises KubeadmError where that fails."""
+        """Start the cluster and wait for every Node to be ready. Raises KubeadmError on failure."""
         site = self._site
-        site.world.journal.keep_secret([site.token, site.token.partition(".")[2]])
+        site.simulation.journal.keep_secret([site.token, site.token.partition(".")[2]])
         first, *others = site.description.control_planes
         await self._kubeadm.write(first, site.root(first), None)
         await asyncio.gather(*(self._kubeadm.write(part, site.root(part), site.root(first)) for part in others))
         for part in site.description.parts:
             site.root(part).mkdir(parents=True, mode=0o700, exist_ok=True)
-            name = f"kubeadm-{part.name}" if part.name in self._taken else part.name
+            name = f"kubeadm-{part.name}" if part.name in self._reserved_names else part.name
             self.machines.append(KubeadmMachine(part, name, site))
-        beginning = self.machines[site.description.parts.index(first)]
+        founder = self.machines[site.description.parts.index(first)]
         for machine in self.machines:
             await machine.power_on()
         if self._vip:
-            self._spawn(keepalived(self._vip, self.machines, site.world))
+            self._spawn(keepalived(self._vip, self.machines, site.simulation))
         try:
-            async with asyncio.timeout(_UP):
-                await self._admit(beginning)
+            async with asyncio.timeout(_START_TIMEOUT):
+                await self._allow_joining(founder)
                 while not all(machine.kubelet.joined for machine in self.machines):
                     await asyncio.sleep(0.1)
-                await self._kubeadm.finish(first, beginning.root)
+                await self._kubeadm.install_addons(first, founder.root)
                 while not all(machine.kubelet.ready for machine in self.machines):
                     await asyncio.sleep(0.1)
         except TimeoutError as error:
             missing = ", ".join(machine.name for machine in self.machines if not machine.kubelet.ready)
-            raise KubeadmError(f"after {_UP:.0f} s the kubeadm cluster is not up; not ready: {missing}") from error
+            raise KubeadmError(
+                f"the kubeadm cluster did not start within {_START_TIMEOUT:.0f} s; nodes not ready: {missing}"
+            ) from error
 
     async def stop(self) -> None:
-        """Power everything off for good."""
+        """Power off and delete every machine."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*(machine.delete() for machine in self.machines))
 
     def hand_over(self, folder: Path) -> None:
-        """Write what the cluster's owner has: the PKI directory, an administrator's kubeconfig, a bootstrap token."""
+        """Write the cluster's credentials to a folder: the PKI directory, an admin kubeconfig and a bootstrap token."""
         kubernetes = self._site.root(self._site.description.control_planes[0]) / "etc/kubernetes"
         folder.mkdir(mode=0o700, exist_ok=True)
         shutil.copytree(kubernetes / "pki", folder / "pki", dirs_exist_ok=True)
@@ -82,30 +88,34 @@ class Cluster:
         (folder / "token").touch(mode=0o600)
         (folder / "token").write_text(f"{self._site.token}\n")
 
-    async def _admit(self, machine: KubeadmMachine) -> None:
+    async def _allow_joining(self, machine: KubeadmMachine) -> None:
         plane = machine.plane
         assert plane  # noqa: S101 - a control plane
-        while not plane.running or (self._vip and not any(m.plane and m.plane.shared for m in self.machines)):
+        while not plane.running or (self._vip and not any(m.plane and m.plane.vips for m in self.machines)):
             await asyncio.sleep(0.1)
         for path, new in objects():
             await plane.call(path, "POST", new)
-        await self._kubeadm.admit(machine.part, machine.root)
+        await self._kubeadm.create_bootstrap_token(machine.part, machine.root)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _fault_switched(self, name: str, fault: str, on: bool) -> None:
+    def _on_fault_change(self, name: str, fault: str, on: bool) -> None:
         if machine := self.find(name):
             machine.record("fault", fault=fault, on=on)
-            working = next((each for each in self.machines if each.plane and each.plane.running), None)
-            if fault == "token-expired" and working and working.plane:
-                self._spawn(self._expire(working.plane) if on else self._kubeadm.admit(working.part, working.root))
+            serving = next((other for other in self.machines if other.plane and other.plane.running), None)
+            if fault == "token-expired" and serving and serving.plane:
+                self._spawn(
+                    self._expire_token(serving.plane)
+                    if on
+                    else self._kubeadm.create_bootstrap_token(serving.part, serving.root)
+                )
 
-    async def _expire(self, plane: KubeadmControlPlane) -> None:
-        """Let the token end now; the controller manager removes it then, as it does at its time."""
+    async def _expire_token(self, plane: KubeadmControlPlane) -> None:
+        """Expire the bootstrap token now. The controller manager then deletes it, like any expired token."""
         path = f"/api/v1/namespaces/kube-system/secrets/bootstrap-token-{self._site.token.partition('.')[0]}"
-        now = {"stringData": {"expiration": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}}
-        while (answer := await plane.call(path, "PATCH", now)) is None or answer.status >= 500:
-            await asyncio.sleep(1.0)  # another fault may have taken etcd's leader
+        patch = {"stringData": {"expiration": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}}
+        while (response := await plane.call(path, "PATCH", patch)) is None or response.status >= 500:
+            await asyncio.sleep(1.0)  # another fault may have left etcd without a leader

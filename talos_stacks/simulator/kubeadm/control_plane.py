@@ -1,4 +1,4 @@
-"""The static pods of one control plane, run with the arguments in their manifests."""
+"""The static pods of one kubeadm control plane node, run with the arguments from their manifests."""
 
 import ssl
 from collections.abc import Callable, Iterable
@@ -7,39 +7,39 @@ from pathlib import Path
 from talos_stacks.machinery.pki import CLIENT
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.kubeadm import manifests
-from talos_stacks.simulator.machine.child import Child
-from talos_stacks.simulator.machine.kubernetes.components import Components
+from talos_stacks.simulator.machine.child import ChildProcess
+from talos_stacks.simulator.machine.kubernetes.components import ControlPlaneProcesses
 from talos_stacks.simulator.machine.pki import Authority, client_context
 
 
-class KubeadmControlPlane(Components):
-    """Owns the processes beside etcd; the files are the machine's."""
+class KubeadmControlPlane(ControlPlaneProcesses):
+    """The control plane processes other than etcd. Their files belong to the machine."""
 
-    def __init__(self, root: Path, address: str, programs: Path, clock: Clock, ready: Callable[[], None]) -> None:
-        """Nothing runs yet; ``ready`` is called each time the API server has become ready."""
+    def __init__(self, root: Path, address: str, programs: Path, clock: Clock, on_ready: Callable[[], None]) -> None:
+        """Read the manifests. ``on_ready`` is called each time the API server becomes ready."""
         self._pods = manifests.read(root)
         names = [name for name in self._pods if name != manifests.ETCD]
-        super().__init__(address, clock, {name: Child(programs / name, root / f"{name}.log") for name in names})
-        self._root, self._ready_now = root, ready
+        super().__init__(address, clock, {name: ChildProcess(programs / name, root / f"{name}.log") for name in names})
+        self._root, self._on_ready = root, on_ready
         pki = root / "etc/kubernetes/pki"
         authority = Authority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
         client = authority.issue("kubernetes-super-admin", [CLIENT], organization="system:masters")
-        self._administrator = client_context(authority.crt, client)
+        self._admin_tls = client_context(authority.crt, client)
 
     @property
     def pods(self) -> dict[str, manifests.StaticPod]:
-        """The static pods by name, etcd's too."""
+        """The static pods by name, including etcd."""
         return self._pods
 
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
-        """Return those of the manifest."""
+        """Return the arguments from the component's manifest."""
         return self._pods[name].arguments(self._root, self.address)
 
-    def administrator(self) -> ssl.SSLContext:
-        """Return TLS of somebody like kubeadm's super-admin, whose rights need no binding."""
-        return self._administrator
+    def admin_tls(self) -> ssl.SSLContext:
+        """Return a TLS context like that of kubeadm's super-admin, which needs no role binding."""
+        return self._admin_tls
 
-    async def tend(self) -> None:
-        """Tell the machine that the API server is ready, once after each start."""
+    async def reconcile(self) -> None:
+        """Notify the machine that the API server is ready, once after each start."""
         if not self.running:
-            self._ready_now()
+            self._on_ready()

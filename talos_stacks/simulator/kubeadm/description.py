@@ -1,4 +1,4 @@
-"""What a kubeadm cluster is made from, as documents that the real kubeadm reads."""
+"""The specification of a kubeadm cluster, and the configuration that the real kubeadm reads for it."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -13,12 +13,12 @@ from talos_stacks.versions import Contract, read_version
 API = "kubeadm.k8s.io/v1beta4"
 PKI = "/etc/kubernetes/pki"
 GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
-"""Of the bootstrap token: kubeadm's own, and the one in which Talos looks for its machines."""
+"""Groups of the bootstrap token: kubeadm's default, and the one that Talos nodes need."""
 
 
 @dataclass(frozen=True)
-class Part:
-    """One old machine. ``name`` is its Node's; ``role`` is ``controlplane`` or ``worker``."""
+class NodeSpec:
+    """One kubeadm node. ``name`` is the Node name; ``role`` is ``controlplane`` or ``worker``."""
 
     name: str
     address: str
@@ -31,32 +31,32 @@ class Part:
 
 
 @dataclass(frozen=True)
-class Description:
-    """One cluster. ``endpoint`` is ``host:port``; ``given`` is a ClusterConfiguration of which everything counts."""
+class ClusterSpec:
+    """A kubeadm cluster. ``endpoint`` is ``host:port``; ``overrides`` is the user's ClusterConfiguration, if any."""
 
-    parts: tuple[Part, ...]
+    parts: tuple[NodeSpec, ...]
     endpoint: str
     kubernetes: str
     pod_subnets: Sequence[str] = ()
     service_subnets: Sequence[str] = ()
     dns_domain: str = ""
-    given: Mapping[str, Any] = field(default_factory=dict)
+    overrides: Mapping[str, Any] = field(default_factory=dict)
 
     @property
-    def control_planes(self) -> list[Part]:
-        """The machines with etcd, the first of which the cluster begins with."""
+    def control_planes(self) -> list[NodeSpec]:
+        """The control plane nodes. The first one initializes the cluster."""
         return [part for part in self.parts if part.is_control_plane]
 
     @property
-    def authorities(self) -> Path | None:
-        """The folder with the cluster's CAs and keys, where the configuration names another one than kubeadm's own."""
-        named = str(self.given.get("certificatesDir") or PKI)
-        return None if named == PKI else Path(named)
+    def ca_folder(self) -> Path | None:
+        """The folder with existing CAs and keys, if ``certificatesDir`` is not kubeadm's default."""
+        directory = str(self.overrides.get("certificatesDir") or PKI)
+        return None if directory == PKI else Path(directory)
 
-    def documents(self, part: Part, token: str, certificates: str = PKI) -> str:
-        """Return kubeadm's configuration on one machine: YAML documents that are JSON.
+    def documents(self, part: NodeSpec, token: str, certificates: str = PKI) -> str:
+        """Return kubeadm's configuration for one node, as YAML documents in JSON syntax.
 
-        Without a ClusterConfiguration its API servers are also known as localhost, which Talos's kubelets ask for.
+        Without a user's ClusterConfiguration, the API server certificates include localhost, which Talos kubelets need.
         """
         networking = {
             "podSubnet": ",".join(self.pod_subnets) or "10.244.0.0/16",
@@ -66,12 +66,12 @@ class Description:
         cluster = {
             "controlPlaneEndpoint": self.endpoint,
             "apiVersion": API,
-            **(self.given or {"apiServer": {"certSANs": ["localhost", "127.0.0.1"]}}),
+            **(self.overrides or {"apiServer": {"certSANs": ["localhost", "127.0.0.1"]}}),
             "kind": "ClusterConfiguration",
             "kubernetesVersion": self.kubernetes,
             "certificatesDir": certificates,
-            "networking": networking | dict(self.given.get("networking") or {}),
-            **self._etcd(),
+            "networking": networking | dict(self.overrides.get("networking") or {}),
+            **self._etcd_override(),
         }
         socket = "unix:///run/containerd/containerd.sock"
         init = {
@@ -83,11 +83,11 @@ class Description:
         }
         return "\n---\n".join(map(json.dumps, (init, cluster)))
 
-    def _etcd(self) -> dict[str, Any]:
-        """Name the etcd that the lab runs, where kubeadm would write the image of an older one into the manifest."""
+    def _etcd_override(self) -> dict[str, Any]:
+        """Set the image tag of the etcd that the lab runs, if kubeadm would default to an older version."""
         version = read_version(self.kubernetes)
         default = ETCD_OF_KUBEADM.get(version.contract) if version else None
         if default is None or default >= Contract(*ETCD.oldest[:2]):
             return {}
-        local = (self.given.get("etcd") or {}).get("local") or {}
+        local = (self.overrides.get("etcd") or {}).get("local") or {}
         return {"etcd": {"local": {"imageTag": f"{ETCD.version}-0", **local}}}

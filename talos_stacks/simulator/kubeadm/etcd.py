@@ -1,4 +1,4 @@
-"""The etcd that is stacked on one control plane of a kubeadm cluster."""
+"""The stacked etcd member of one kubeadm control plane node."""
 
 import asyncio
 import contextlib
@@ -8,60 +8,60 @@ from urllib.parse import urlsplit
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.machine import durations
-from talos_stacks.simulator.machine.child import Child
+from talos_stacks.simulator.machine.child import ChildProcess
+from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import Authority, Pair, client_context
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, Gateway
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster
-from talos_stacks.simulator.machine.services.etcd_membership import Host, Membership
+from talos_stacks.simulator.machine.services.etcd_membership import Host, MembershipRecorder
 
-_POLL = 0.2  # real seconds: etcd keeps real time
+_POLL = 0.2  # real seconds, because etcd runs in real time
 _CLIENT = "apiserver-etcd-client"
 
 
 class StackedEtcd:
-    """Owns the process and what the journal says of this member. ``healthy``: a majority answers it."""
+    """Runs the etcd process and records its state in the journal. ``healthy`` means that the member has quorum."""
 
     def __init__(
-        self, host: Host, members: dict[int, str], child: Child, pki: Path, address: str, *, founder: bool
+        self, host: Host, members: dict[int, str], child: ChildProcess, pki: Path, address: str, *, founder: bool
     ) -> None:
-        """Nothing runs yet; ``pki`` is kubeadm's folder, ``members`` as ``Membership`` wants it.
+        """Prepare the member. ``pki`` is kubeadm's PKI folder; ``members`` maps member IDs to machine names.
 
-        One of the members that begin together is the ``founder``: there is one bootstrap of a cluster.
+        All initial members start together. Only the ``founder`` records the bootstrap, which a cluster has only one of.
         """
         self._host, self._child, self._founder = host, child, founder
         pair = Pair((pki / f"{_CLIENT}.crt").read_bytes(), (pki / f"{_CLIENT}.key").read_bytes())
         authority = Authority((pki / "etcd/ca.crt").read_bytes())
-        self._client = Client(client_context(authority.crt, pair))
-        self._membership = Membership(host, members, authority)
-        self._local = self._others = Gateway([address], self._client)
-        self._joins = False
-        self._known: dict[int, str] = {}  # where the members are, by id
+        self._http = Client(client_context(authority.crt, pair))
+        self._membership = MembershipRecorder(host, members, authority)
+        self._local = self._others = Gateway([address], self._http)
+        self._joining = False
+        self._member_hosts: dict[int, str] = {}  # hosts by member ID
         self.healthy = False
 
     @property
     def cluster(self) -> str:
-        """What the journal calls the cluster."""
+        """The name of the etcd cluster in the journal."""
         return self._membership.cluster
 
     @property
     def alive(self) -> bool:
-        """Whether the process runs."""
+        """Whether the process is running."""
         return self._child.alive
 
     def join(self, hosts: Sequence[str]) -> None:
-        """Be a new member when it runs next, let in by those at ``hosts``; its data is gone."""
-        self._founder, self._joins, self._others = False, True, Gateway(hosts, self._client)
+        """Join as a new member through ``hosts`` on the next start. The caller has deleted the data directory."""
+        self._founder, self._joining, self._others = False, True, Gateway(hosts, self._http)
 
     async def run(self, arguments: Mapping[str, str], clock: Clock, stalls: Callable[[], float]) -> None:
-        """Keep the member up until cancelled, as a kubelet does with its static pod: also one that was removed.
+        """Restart etcd whenever it exits, as a kubelet does, even if the member was removed. Runs until canceled.
 
-        It stands still for the part ``stalls`` of every second.
+        ``stalls`` returns the fraction of every second for which the process is paused.
         """
-        while self._joins:
+        while self._joining:
             with contextlib.suppress(EtcdError):
-                arguments = {**arguments, **await self._let_in(arguments["name"], arguments["listen-peer-urls"])}
-                self._joins = False
+                arguments = {**arguments, **await self._add_learner(arguments["name"], arguments["listen-peer-urls"])}
+                self._joining = False
             await asyncio.sleep(_POLL)
         while True:
             await self._child.start(arguments.items())
@@ -71,20 +71,20 @@ class StackedEtcd:
             finally:
                 watch.cancel()
                 await asyncio.gather(watch, return_exceptions=True)
-            await self._look(Gateway([*self._known.values()], self._client))
-            self._down("stopped")
+            await self._detect_removed_members(Gateway([*self._member_hosts.values()], self._http))
+            self._mark_down("stopped")
             await clock.sleep(durations.RETRY, at_least=1.0)
 
-    async def cut(self) -> None:
-        """End it as a lost power supply does."""
+    async def kill(self) -> None:
+        """Kill the process, as in a power loss."""
         await self._child.kill()
-        self._client.close()
-        self._down("power")
+        self._http.close()
+        self._mark_down("power")
 
-    async def _let_in(self, name: str, url: str) -> dict[str, str]:
-        """Have the others add a learner, as `kubeadm join` does; return what its manifest says of that."""
-        known = next((member.id for member in await self._others.members() if url in member.peer_urls), 0)
-        return await initial_cluster(self._others, name, known or await self._others.add_learner(url))
+    async def _add_learner(self, name: str, url: str) -> dict[str, str]:
+        """Add this member as a learner, like `kubeadm join`, and return the arguments for its manifest."""
+        learner = next((member.id for member in await self._others.members() if url in member.peer_urls), 0)
+        return await initial_cluster(self._others, name, learner or await self._others.add_learner(url))
 
     async def _watch(self) -> None:
         while True:
@@ -92,24 +92,24 @@ class StackedEtcd:
                 status = await self._local.status()
                 member, first = int(status["header"]["member_id"]), not self._host.member
                 if status.get("isLearner"):
-                    await self._others.promote(member)  # refused until it has caught up
-                self._membership.is_member(member)
-                self._membership.up()
+                    await self._others.promote(member)  # fails until the learner has caught up
+                self._membership.set_member_id(member)
+                self._membership.record_up()
                 if first:
                     self._host.record("etcd-bootstrap" if self._founder else "etcd-voting", cluster=self.cluster)
-                self.healthy = await self._membership.check(self._local)
-                await self._look(self._local)
+                self.healthy = await self._membership.check_health(self._local)
+                await self._detect_removed_members(self._local)
             await asyncio.sleep(1.0 if self.healthy else _POLL)
 
-    async def _look(self, gateway: Gateway) -> None:
-        """See who left: somebody may have removed a member with kubeadm or etcdctl, of which nobody tells the lab."""
+    async def _detect_removed_members(self, client: Gateway) -> None:
+        """Record members that were removed with kubeadm or etcdctl, which the lab is not notified of."""
         with contextlib.suppress(EtcdError):
-            found = await gateway.members()
-            for member in self._known.keys() - {member.id for member in found}:
-                self._membership.left(member)
-            hosts = {member.id: urlsplit(url).hostname for member in found for url in member.client_urls}
-            self._known = {member: host for member, host in hosts.items() if host}
+            members = await client.members()
+            for member in self._member_hosts.keys() - {member.id for member in members}:
+                self._membership.record_left(member)
+            hosts = {member.id: urlsplit(url).hostname for member in members for url in member.client_urls}
+            self._member_hosts = {member: host for member, host in hosts.items() if host}
 
-    def _down(self, why: str) -> None:
-        self._membership.down(why)
+    def _mark_down(self, reason: str) -> None:
+        self._membership.record_down(reason)
         self.healthy = False

@@ -1,4 +1,4 @@
-"""The address that keepalived keeps on one of the old control planes."""
+"""Simulated keepalived, which keeps the VIP on one of the kubeadm control plane nodes."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -8,37 +8,39 @@ from talos_stacks.simulator.machine.environment import MachineWorld
 from talos_stacks.simulator.machine.invariants import TWO_OWNERS
 
 OFF = "keepalived-off"
-"""The fault of a machine on which somebody has stopped it."""
-_BEAT = 0.5  # real seconds
+"""The fault that stops keepalived on a machine."""
+_INTERVAL = 0.5  # real seconds
 
 
-async def keepalived(ip: str, machines: Sequence[KubeadmMachine], world: MachineWorld) -> None:
-    """Keep an address on the first machine whose API server answers, until cancelled; it stays where it works.
+async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: MachineWorld) -> None:
+    """Keep the VIP on the first machine whose API server runs, until canceled. A working holder is not preempted.
 
-    It knows nothing of Talos's election. Where both want the address, packets go to either: that is a violation.
+    keepalived is unaware of Talos's VIP election. If both claim the VIP, packets reach either, which is a violation.
     """
     holder: KubeadmMachine | None = None
-    told = False
+    reported = False
     while True:
-        able = [machine for machine in machines if machine.plane and machine.plane.running and not machine.fault(OFF)]
-        if holder and holder not in able:
+        eligible = [
+            machine for machine in machines if machine.plane and machine.plane.running and not machine.fault(OFF)
+        ]
+        if holder and holder not in eligible:
             if holder.plane:
                 holder.plane.release(ip)
             holder.record("vip-released", ip=ip)
             holder = None
-        if able and not holder and able[0].plane and await able[0].plane.hold(ip):
-            holder = able[0]
+        if eligible and not holder and eligible[0].plane and await eligible[0].plane.hold(ip):
+            holder = eligible[0]
             holder.record("vip-taken", ip=ip)
-        rival = next(_wanted_by(ip, world), "") if holder else ""
-        if holder and rival and not told:
-            world.journal.violation(TWO_OWNERS, rival, ip=ip, other=holder.name)
-        told = bool(rival)
-        await asyncio.sleep(_BEAT)
+        rival = next(_talos_candidates(ip, simulation), "") if holder else ""
+        if holder and rival and not reported:
+            simulation.journal.violation(TWO_OWNERS, rival, ip=ip, other=holder.name)
+        reported = bool(rival)
+        await asyncio.sleep(_INTERVAL)
 
 
-def _wanted_by(ip: str, world: MachineWorld) -> Iterator[str]:
-    """The Talos machines that would take the address: etcd elects one of those whose member is healthy."""
-    for machine in world.machines.values():
+def _talos_candidates(ip: str, simulation: MachineWorld) -> Iterator[str]:
+    """Yield the Talos machines that would claim the VIP. Any of them with a healthy etcd member can be elected."""
+    for machine in simulation.machines.values():
         session = machine.session
         if session and session.etcd and session.etcd.healthy and any(vip.ip == ip for vip in session.vips):
             yield machine.name

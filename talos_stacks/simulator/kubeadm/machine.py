@@ -1,4 +1,4 @@
-"""A machine of a kubeadm cluster: power, files that outlive it, a kubelet, and on control planes static pods."""
+"""A kubeadm machine: power, persistent files, a kubelet and, on a control plane node, static pods."""
 
 import asyncio
 import shutil
@@ -7,49 +7,51 @@ from typing import Any
 
 from talos_stacks.simulator.kubeadm import manifests
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
-from talos_stacks.simulator.kubeadm.description import Part
+from talos_stacks.simulator.kubeadm.description import NodeSpec
 from talos_stacks.simulator.kubeadm.etcd import StackedEtcd
 from talos_stacks.simulator.kubeadm.host import KubeadmHost
 from talos_stacks.simulator.kubeadm.site import Site
-from talos_stacks.simulator.machine.child import Child
+from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.kubernetes.kubelet import PodlessKubelet
-from talos_stacks.simulator.machine.powered import Powered
+from talos_stacks.simulator.machine.powered import PoweredMachine
 from talos_stacks.simulator.machine.services.etcd_process import peer_url
 
 
-class KubeadmMachine(Powered):
-    """Owns its power and everything below ``root``. Its Node's name is ``part.name``, whatever the lab calls it."""
+class KubeadmMachine(PoweredMachine):
+    """Owns the files below ``root``. The Node is named ``part.name``, which may differ from the name in the lab."""
 
-    def __init__(self, part: Part, name: str, site: Site) -> None:
-        """A machine without power; the files of a control plane are written already."""
-        super().__init__(name, site.world)
+    def __init__(self, part: NodeSpec, name: str, site: Site) -> None:
+        """Create the machine, powered off. The files of a control plane node must exist already."""
+        super().__init__(name, site.simulation)
         self.part, self._site = part, site
         self.member = 0
         self.root = site.root(part)
         self.etcd: StackedEtcd | None = None
         self.plane: KubeadmControlPlane | None = None
         if part.is_control_plane:
-            self.plane = KubeadmControlPlane(self.root, part.address, site.programs, site.world.clock, self._api_is_up)
-            child = Child(site.etcd, self.root / "etcd.log")
+            self.plane = KubeadmControlPlane(
+                self.root, part.address, site.programs, site.simulation.clock, self._record_apiserver_up
+            )
+            child = ChildProcess(site.etcd, self.root / "etcd.log")
             pki = self.root / "etc/kubernetes/pki"
             founder = part is site.description.control_planes[0]
-            self.etcd = StackedEtcd(self, site.world.members, child, pki, part.address, founder=founder)
-        self.kubelet = PodlessKubelet(KubeadmHost(part, name, site, self.plane), site.world.clock)
+            self.etcd = StackedEtcd(self, site.simulation.members, child, pki, part.address, founder=founder)
+        self.kubelet = PodlessKubelet(KubeadmHost(part, name, site, self.plane), site.simulation.clock)
         self.record("registered", address=part.address, kubeadm=True)
 
     async def power_on(self) -> None:
-        """Press the button; a machine that runs takes no notice."""
-        if not self._life:
-            self._begin("running", self._live())
+        """Power the machine on, unless it is on already."""
+        if not self._task:
+            self._start_task("running", self._run())
 
     async def shut_down(self) -> None:
-        """Switch it off as `sudo poweroff` does: its API server answers what it was asked."""
-        if self.plane and self._life:
+        """Shut down like `sudo poweroff`: the API server finishes its in-flight requests."""
+        if self.plane and self._task:
             await self.plane.stop()
         await self.power_off()
 
     async def join(self) -> None:
-        """Install it anew, and have it join with kubeadm."""
+        """Reinstall the machine and join it to the cluster, like `kubeadm join`."""
         await self.power_off()
         self.kubelet.stop()
         if self.etcd:
@@ -66,7 +68,7 @@ class KubeadmMachine(Powered):
         shutil.rmtree(self.root, ignore_errors=True)
 
     def describe(self) -> dict[str, Any]:
-        """Plain data about it, as of a Talos machine."""
+        """Return the machine's status, with the same keys as for a Talos machine."""
         etcd = self.etcd
         state = "Running" if etcd and etcd.alive else "Stopped"
         return {
@@ -78,46 +80,46 @@ class KubeadmMachine(Powered):
             "stage": self.stage,
             "role": self.part.role,
             "hostname": self.part.name,
-            "cluster": str(self._site.description.given.get("clusterName", "kubernetes")),
+            "cluster": str(self._site.description.overrides.get("clusterName", "kubernetes")),
             "talos": "-",
             "schematic": "",
             "etcd": {"state": state, "healthy": etcd.healthy, "member": f"{self.member:016x}"} if etcd else None,
             "joined": self.kubelet.joined,
-            "vips": self.plane.shared if self.plane else [],
-            "faults": self.world.faults.active(self.name),
+            "vips": self.plane.vips if self.plane else [],
+            "faults": self.simulation.faults.active(self.name),
         }
 
-    def _api_is_up(self) -> None:
+    def _record_apiserver_up(self) -> None:
         self.record("apiserver-up")
 
-    async def _live(self) -> None:
+    async def _run(self) -> None:
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self.kubelet.run())
                 if self.etcd and self.plane:
                     stalls = partial(self.fault_value, "etcd-slow", "stalls")
-                    tasks.create_task(self.etcd.run(self._etcd_arguments(self.plane), self.world.clock, stalls))
-                    tasks.create_task(self._serve(self.etcd, self.plane))
+                    tasks.create_task(self.etcd.run(self._etcd_arguments(self.plane), self.simulation.clock, stalls))
+                    tasks.create_task(self._run_control_plane(self.etcd, self.plane))
         finally:
-            self.kubelet.cut()
+            self.kubelet.kill()
             if self.etcd:
-                await self.etcd.cut()
+                await self.etcd.kill()
 
-    async def _serve(self, etcd: StackedEtcd, plane: KubeadmControlPlane) -> None:
-        while not etcd.healthy:  # an API server that finds no etcd ends, and is started again much later
+    async def _run_control_plane(self, etcd: StackedEtcd, plane: KubeadmControlPlane) -> None:
+        while not etcd.healthy:  # without etcd, the API server would exit and restart only much later
             await asyncio.sleep(0.1)
-        await plane.keep_up()
+        await plane.supervise()
 
     def _etcd_arguments(self, plane: KubeadmControlPlane) -> dict[str, str]:
-        """Those of the manifest. All control planes begin together, where kubeadm lets them join one by one.
+        """Return the manifest's arguments, changed so that all members start together. kubeadm adds them one by one.
 
-        The certificate shown to other members has no address in it: on a loopback every caller may have any of them.
+        The peer client certificate has no IP SAN, because on loopback a connection can come from any of the addresses.
         """
-        found = dict(plane.pods[manifests.ETCD].arguments(self.root, self.part.address))
-        begin = (f"{part.name}={peer_url(part.address)}" for part in self._site.description.control_planes)
+        arguments = dict(plane.pods[manifests.ETCD].arguments(self.root, self.part.address))
+        initial_members = (f"{part.name}={peer_url(part.address)}" for part in self._site.description.control_planes)
         client = self.root / "etc/kubernetes/pki/apiserver-etcd-client"
-        return found | {
-            "initial-cluster": ",".join(begin),
+        return arguments | {
+            "initial-cluster": ",".join(initial_members),
             "peer-client-cert-file": f"{client}.crt",
             "peer-client-key-file": f"{client}.key",
             "unsafe-no-fsync": "true",

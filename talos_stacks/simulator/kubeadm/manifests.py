@@ -1,4 +1,4 @@
-"""Static pods as kubeadm wrote them, and what becomes of their commands without containers."""
+"""Read kubeadm's static pod manifests, and adapt their commands to run without containers."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ _CLIENT = "apiserver-etcd-client"
 
 @dataclass(frozen=True)
 class StaticPod:
-    """One manifest. ``manifest`` is the pod as it is written."""
+    """One static pod. ``manifest`` is the Pod as kubeadm wrote it."""
 
     manifest: dict[str, Any] = field(repr=False)
 
@@ -29,30 +29,30 @@ class StaticPod:
         return str(self._container["image"])
 
     def arguments(self, root: Path, address: str) -> Iterator[tuple[str, str]]:
-        """Yield the arguments of the command, for a machine that has its files below ``root`` and one address only.
+        """Yield the command's arguments for a machine that has its files below ``root`` and a single address.
 
-        Its own localhost is that address: all machines of a lab share one network, and so one localhost.
+        That address replaces localhost, because all machines in a lab share one network and therefore one localhost.
         """
-        for word in self._container["command"][1:]:
-            name, _, value = word.removeprefix("--").partition("=")
+        for argument in self._container["command"][1:]:
+            name, _, value = argument.removeprefix("--").partition("=")
             parts = value.replace(_LOCAL, address).split(",")
-            yield name, ",".join(dict.fromkeys(self._below(root, part) for part in parts))
+            yield name, ",".join(dict.fromkeys(self._host_path(root, part) for part in parts))
         if self.name == "kube-apiserver":
             yield "bind-address", address
 
-    def _below(self, root: Path, value: str) -> str:
-        """Where a file of the container is: on the machine, at the path that is mounted there."""
+    def _host_path(self, root: Path, value: str) -> str:
+        """Translate a path in the container to the host path that is mounted there, below ``root``."""
         volumes = {volume["name"]: volume["hostPath"]["path"] for volume in self.manifest["spec"]["volumes"]}
         for mount in self._container["volumeMounts"]:
             if value.startswith("/") and PurePosixPath(value).is_relative_to(mount["mountPath"]):
-                inside = PurePosixPath(value).relative_to(mount["mountPath"])
-                return str(root / volumes[mount["name"]].lstrip("/") / inside)
+                relative = PurePosixPath(value).relative_to(mount["mountPath"])
+                return str(root / volumes[mount["name"]].lstrip("/") / relative)
         return value
 
     @property
     def _container(self) -> dict[str, Any]:
-        found: dict[str, Any] = self.manifest["spec"]["containers"][0]
-        return found
+        container: dict[str, Any] = self.manifest["spec"]["containers"][0]
+        return container
 
 
 def read(root: Path) -> dict[str, StaticPod]:

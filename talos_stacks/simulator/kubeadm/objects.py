@@ -1,4 +1,4 @@
-"""What there is in a kubeadm cluster that no phase of kubeadm's makes by itself, each with the path it is posted to."""
+"""Objects of a kubeadm cluster that none of the kubeadm phases that the lab runs creates."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -9,7 +9,7 @@ _PLUGIN = "network-plugin"
 
 
 def objects() -> Iterator[tuple[str, dict[str, Any]]]:
-    """Yield the rights behind ``admin.conf``, which ``kubeadm init`` gives, and the network plugin of the owner."""
+    """Yield API path and object of the role binding for ``admin.conf`` (from ``kubeadm init``) and of a CNI plugin."""
     yield (
         f"/apis/{_RBAC}/v1/clusterrolebindings",
         {
@@ -28,14 +28,14 @@ def objects() -> Iterator[tuple[str, dict[str, Any]]]:
             "metadata": {"name": _PLUGIN},
             "spec": {
                 "selector": {"matchLabels": {"k8s-app": _PLUGIN}},
-                "template": {"metadata": {"labels": {"k8s-app": _PLUGIN}}, "spec": _plugin()},
+                "template": {"metadata": {"labels": {"k8s-app": _PLUGIN}}, "spec": _cni_pod_spec()},
             },
         },
     )
 
 
-def _plugin() -> dict[str, Any]:
-    """On every Node, ready or not; it leaves its configuration where the container runtime looks for one."""
+def _cni_pod_spec() -> dict[str, Any]:
+    """Return a pod spec that runs on every Node, ready or not, and mounts the CNI configuration directory."""
     return {
         "hostNetwork": True,
         "priorityClassName": "system-node-critical",

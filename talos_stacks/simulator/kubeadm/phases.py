@@ -1,4 +1,4 @@
-"""The real kubeadm, phase by phase: it writes the files of a control plane, and fills a new cluster."""
+"""Run phases of the real kubeadm to write control plane files and to populate a new cluster."""
 
 import asyncio
 import os
@@ -6,76 +6,76 @@ import shutil
 from pathlib import Path
 
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.description import Description, Part
+from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 
 _SHARED = ("ca", "front-proxy-ca", "etcd/ca", "sa")
-"""What all control planes have in common, each a pair of files."""
+"""The key pairs that all control plane nodes share."""
 
 _SUPER_ADMIN = "super-admin.conf"
 
 
 class KubeadmError(LabError):
-    """A phase that failed, in kubeadm's own words."""
+    """The kubeadm cluster failed to start. For a failed phase, the message includes kubeadm's output."""
 
 
 class Kubeadm:
-    """Owns no file but those below the folders that it is given; each is a machine's ``/``."""
+    """Runs kubeadm for one cluster. It writes only below ``root``, the folder that is a machine's ``/``."""
 
-    def __init__(self, program: Path, description: Description, token: str) -> None:
-        """Run ``program`` for one cluster."""
-        self._program, self._description, self._token = program, description, token
+    def __init__(self, program: Path, description: ClusterSpec, token: str) -> None:
+        self._program, self._spec, self._token = program, description, token
 
-    async def write(self, part: Part, root: Path, first: Path | None) -> None:
-        """Write PKI, kubeconfigs and manifests of a control plane; ``first`` is where those are that came before.
+    async def write(self, part: NodeSpec, root: Path, first: Path | None) -> None:
+        """Write the PKI, kubeconfigs and manifests of a control plane node.
 
-        Without one, CAs and keys that are given are the cluster's, and others are made up.
+        ``first`` is the root of the first node, whose CAs are copied. For the first node itself it is None, and the CAs
+        and keys come from ``certificatesDir`` or are generated.
         """
         kubernetes = root / "etc/kubernetes"
         pki, manifests = kubernetes / "pki", kubernetes / "manifests"
         for folder in (pki / "etcd", manifests, root / "var/lib/etcd"):
             folder.mkdir(parents=True, mode=0o700, exist_ok=True)
-        if shared := first / "etc/kubernetes/pki" if first else self._description.authorities:
+        if shared := first / "etc/kubernetes/pki" if first else self._spec.ca_folder:
             for name in _SHARED:
-                for end in ("crt", "key") if name != "sa" else ("pub", "key"):
-                    shutil.copy2(shared / f"{name}.{end}", pki / f"{name}.{end}")
-        here = self._configuration(part, root, "certificates", str(pki))
-        await self._phase("certs", "all", config=here)
-        await self._phase("kubeconfig", "all", config=here, kubeconfig_dir=str(kubernetes))
+                for suffix in ("crt", "key") if name != "sa" else ("pub", "key"):
+                    shutil.copy2(shared / f"{name}.{suffix}", pki / f"{name}.{suffix}")
+        certs_config = self._write_configuration(part, root, "certificates", str(pki))
+        await self._phase("certs", "all", config=certs_config)
+        await self._phase("kubeconfig", "all", config=certs_config, kubeconfig_dir=str(kubernetes))
         if first:
-            (kubernetes / _SUPER_ADMIN).unlink()  # only the first has it
-        there = self._configuration(part, root, "manifests")
+            (kubernetes / _SUPER_ADMIN).unlink()  # only the first node has this file
+        manifests_config = self._write_configuration(part, root, "manifests")
         for phase in (("control-plane", "all"), ("etcd", "local")):
-            await self._phase(*phase, config=there, dry_run="true", into=manifests)
+            await self._phase(*phase, config=manifests_config, dry_run="true", dry_run_dir=manifests)
 
-    async def admit(self, part: Part, root: Path) -> None:
-        """Make the bootstrap token, and who may do what with it."""
-        await self._ask(part, root, "bootstrap-token")
+    async def create_bootstrap_token(self, part: NodeSpec, root: Path) -> None:
+        """Create the bootstrap token and its RBAC rules."""
+        await self._admin_phase(part, root, "bootstrap-token")
 
-    async def finish(self, part: Part, root: Path) -> None:
-        """Keep the configuration in the cluster, and install CoreDNS and kube-proxy; the Node must be there."""
-        await self._ask(part, root, "upload-config", "all")
-        await self._ask(part, root, "addon", "all")
+    async def install_addons(self, part: NodeSpec, root: Path) -> None:
+        """Upload the configuration and install CoreDNS and kube-proxy. The Node must exist."""
+        await self._admin_phase(part, root, "upload-config", "all")
+        await self._admin_phase(part, root, "addon", "all")
 
-    async def _ask(self, part: Part, root: Path, *phase: str) -> None:
+    async def _admin_phase(self, part: NodeSpec, root: Path, *phase: str) -> None:
         files = [root / "etc/kubernetes" / name for name in (_SUPER_ADMIN, "admin.conf")]
-        administrator = next(str(file) for file in files if file.exists())
-        await self._phase(*phase, config=self._configuration(part, root, "manifests"), kubeconfig=administrator)
+        kubeconfig = next(str(file) for file in files if file.exists())
+        await self._phase(*phase, config=self._write_configuration(part, root, "manifests"), kubeconfig=kubeconfig)
 
-    def _configuration(self, part: Part, root: Path, name: str, *certificates: str) -> str:
+    def _write_configuration(self, part: NodeSpec, root: Path, name: str, *certificates: str) -> str:
         file = root / f"{name}.yaml"
         file.touch(mode=0o600)
-        file.write_text(self._description.documents(part, self._token, *certificates))
+        file.write_text(self._spec.documents(part, self._token, *certificates))
         return str(file)
 
-    async def _phase(self, *phase: str, into: Path | None = None, **options: str) -> None:
-        words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
+    async def _phase(self, *phase: str, dry_run_dir: Path | None = None, **options: str) -> None:
+        flags = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
         process = await asyncio.create_subprocess_exec(
-            *(str(self._program), "init", "phase", *phase, *words),
+            *(str(self._program), "init", "phase", *phase, *flags),
             stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.DEVNULL,  # it names the token
+            stdout=asyncio.subprocess.DEVNULL,  # contains the token
             stderr=asyncio.subprocess.PIPE,
-            env=os.environ | ({"KUBEADM_INIT_DRYRUN_DIR": str(into)} if into else {}),
+            env=os.environ | ({"KUBEADM_INIT_DRYRUN_DIR": str(dry_run_dir)} if dry_run_dir else {}),
         )
-        _, said = await process.communicate()
+        _, stderr = await process.communicate()
         if process.returncode:
-            raise KubeadmError(f"kubeadm init phase {' '.join(phase)}: {said.decode(errors='replace').strip()}")
+            raise KubeadmError(f"kubeadm init phase {' '.join(phase)}: {stderr.decode(errors='replace').strip()}")

@@ -1,4 +1,4 @@
-"""Where the description of an old cluster comes from: the stack file, and a ClusterConfiguration if there is one."""
+"""Read the specification of the kubeadm cluster from the stack file and an optional ClusterConfiguration."""
 
 import os
 from collections.abc import Mapping
@@ -8,15 +8,15 @@ from typing import Any
 import yaml
 
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.description import Description, Part
+from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 from talos_stacks.simulator.stackfile import StackFile
 
 GIVEN = "LAB_KUBEADM"
-"""The variable that names a file with the ClusterConfiguration of the old cluster."""
+"""The environment variable that names a file with the kubeadm cluster's ClusterConfiguration."""
 
 
 def given() -> dict[str, Any]:
-    """Return the ClusterConfiguration that LAB_KUBEADM names, empty without it; raises LabError for what is none."""
+    """Return the ClusterConfiguration in the file LAB_KUBEADM, or {} if unset. Raises LabError for an invalid file."""
     name = os.environ.get(GIVEN)
     if not name:
         return {}
@@ -24,27 +24,35 @@ def given() -> dict[str, Any]:
         documents = [*yaml.safe_load_all(Path(name).read_text())]
     except (OSError, yaml.YAMLError) as error:
         raise LabError(f"{GIVEN}={name}: {error}") from error
-    found = [each for each in documents if isinstance(each, dict) and each.get("kind") == "ClusterConfiguration"]
-    if len(found) != 1:
+    configurations = [
+        document
+        for document in documents
+        if isinstance(document, dict) and document.get("kind") == "ClusterConfiguration"
+    ]
+    if len(configurations) != 1:
         raise LabError(
-            f"{GIVEN}={name}: the file needs one document of the kind ClusterConfiguration, not {len(found)}"
+            f"{GIVEN}={name}: expected exactly one ClusterConfiguration document, found {len(configurations)}"
         )
-    if (found[0].get("etcd") or {}).get("external"):
-        raise LabError(f"{GIVEN}={name}: etcd.external: Talos joins an etcd only that runs on the control planes")
-    return found[0]
+    if (configurations[0].get("etcd") or {}).get("external"):
+        raise LabError(
+            f"{GIVEN}={name}: etcd.external: not supported; Talos can only join etcd on the control plane nodes"
+        )
+    return configurations[0]
 
 
 def runs_older_etcd(configuration: Mapping[str, Any]) -> bool:
-    """Tell whether a ClusterConfiguration names an image of etcd 3.5; otherwise it is the one of the lab."""
+    """Return whether a ClusterConfiguration names an etcd 3.5 image. Otherwise the lab's default etcd runs."""
     local = (configuration.get("etcd") or {}).get("local") or {}
     return str(local.get("imageTag", "")).startswith("3.5.")
 
 
-def description(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> Description:
-    """Return the old cluster of a stack, with this version of Kubernetes; raises LabError for one without etcd."""
-    parts = tuple(Part(str(each["name"]), str(each["address"]), str(each.get("role", ""))) for each in stack.kubeadm)
+def description(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> ClusterSpec:
+    """Return the stack's kubeadm cluster at this Kubernetes version. Raises LabError if it has no control plane."""
+    parts = tuple(
+        NodeSpec(str(entry["name"]), str(entry["address"]), str(entry.get("role", ""))) for entry in stack.kubeadm
+    )
     network = stack.cluster.get("network") or {}
-    found = Description(
+    spec = ClusterSpec(
         parts,
         f"{stack.endpoint_host}:{stack.endpoint_port}",
         kubernetes,
@@ -53,6 +61,6 @@ def description(stack: StackFile, kubernetes: str, configuration: Mapping[str, A
         str(network.get("dnsDomain") or ""),
         configuration,
     )
-    if not found.control_planes:
-        raise LabError(f"{stack.path.name}: kubeadm.nodes: a cluster has a machine with the role controlplane")
-    return found
+    if not spec.control_planes:
+        raise LabError(f"{stack.path.name}: kubeadm.nodes: at least one node must have the role controlplane")
+    return spec

@@ -1,10 +1,10 @@
-"""What the machines of one kubeadm cluster have in common."""
+"""The settings and programs that the machines of one kubeadm cluster share."""
 
 import secrets
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.simulator.kubeadm.description import Description, Part
+from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 from talos_stacks.simulator.machine.environment import MachineWorld
 
 
@@ -14,22 +14,23 @@ def _new_token() -> str:
 
 @dataclass(frozen=True)
 class Site:
-    """Owns nothing. ``programs`` is the folder with kubeadm and the control plane's programs beside ``etcd``.
+    """Shared settings of a kubeadm cluster.
 
-    Machines join with the ``token``.
+    ``programs`` is the folder with kubeadm and the control plane binaries other than ``etcd``. ``token`` is the
+    bootstrap token that nodes join with.
     """
 
-    description: Description
-    world: MachineWorld
+    description: ClusterSpec
+    simulation: MachineWorld
     programs: Path
     etcd: Path
     token: str = field(default_factory=_new_token, repr=False)
 
     @property
     def folder(self) -> Path:
-        """Where the machines have their files."""
-        return self.world.workdir / "kubeadm"
+        """The folder that holds the files of all machines."""
+        return self.simulation.workdir / "kubeadm"
 
-    def root(self, part: Part) -> Path:
-        """Return what is ``/`` on a machine."""
+    def root(self, part: NodeSpec) -> Path:
+        """Return the folder that is ``/`` on a machine."""
         return self.folder / part.name

@@ -1,4 +1,4 @@
-"""A real program as a child of the lab's process: its output goes to a file, and it never outlives the lab."""
+"""Run a real program as a child process that logs to a file and never outlives the lab."""
 
 import asyncio
 import contextlib
@@ -10,68 +10,67 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 _PDEATHSIG = 1
-_LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None  # loaded here: between fork and exec nothing may be
-_GRACE = 10.0  # real seconds between the polite and the rude end
+_LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None  # loading it between fork and exec would be unsafe
+_GRACE = 10.0  # real seconds between SIGTERM and SIGKILL
 _TAIL = 1 << 16  # bytes
-_GO = {"GOMAXPROCS": "1"}
-"""A dozen of them share one computer: with more threads, each spends much of its time looking for work."""
+_GO_ENVIRONMENT = {"GOMAXPROCS": "1"}
+"""A dozen Go programs share one host. With more threads, each scheduler wastes much of its time spinning."""
 
 
-class Child:
-    """Owns one process of a program at a time."""
+class ChildProcess:
+    """Runs one process of a program at a time, and appends its output to ``log``."""
 
     def __init__(self, program: Path, log: Path) -> None:
-        """Start nothing yet; what it says is appended to ``log``."""
         self._program = program
         self._log = log
         self._process: asyncio.subprocess.Process | None = None
 
     @property
     def alive(self) -> bool:
-        """Whether it runs."""
+        """Whether the process is running."""
         return self._process is not None and self._process.returncode is None
 
     def output(self) -> str:
-        """Return the end of what it has written."""
+        """Return the end of the log."""
         with self._log.open("rb") as log:
             log.seek(max(self._log.stat().st_size - _TAIL, 0))
             return log.read().decode(errors="replace")
 
     async def start(self, options: Iterable[tuple[str, str]], program: Path | None = None) -> None:
-        """Start it with options as ``--key=value``; some programs take one several times.
+        """Start the process with each option as ``--key=value``. An option may be repeated.
 
-        ``program`` is another version of it than the one it began with.
+        ``program`` overrides the default binary, for example with another version.
         """
         with self._log.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 str(program or self._program),
                 *(f"--{key}={value}" for key, value in options),
-                env=os.environ | _GO,
+                env=os.environ | _GO_ENVIRONMENT,
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 preexec_fn=_die_with_parent if sys.platform == "linux" else None,
             )
 
-    async def stall(self, share: Callable[[], float]) -> None:
-        """Let it stand still for this part of every second, as on a disk that is too slow, until cancelled."""
+    async def stall(self, fraction: Callable[[], float]) -> None:
+        """Pause the process for a fraction of every second, to simulate a slow disk. Runs until canceled."""
         try:
             while True:
-                still = share()
-                if still:
+                paused = fraction()
+                if paused:
                     self._signal(signal.SIGSTOP)
-                    await asyncio.sleep(still)
+                    await asyncio.sleep(paused)
                     self._signal(signal.SIGCONT)
-                await asyncio.sleep(1.0 - still)
+                await asyncio.sleep(1.0 - paused)
         finally:
             self._signal(signal.SIGCONT)
 
     async def wait(self) -> int:
-        """Wait for it to end by itself; returns its exit code."""
+        """Wait for the process to exit, and return its exit code."""
         return await self._process.wait() if self._process else 0
 
     async def stop(self) -> None:
-        """End it politely, and rudely after a while."""
+        """Send SIGTERM, then SIGKILL after a grace period."""
         if self._process and self.alive:
             self._process.terminate()
             try:
@@ -80,12 +79,12 @@ class Child:
                 await self.kill()
 
     async def kill(self) -> None:
-        """End it as a lost power supply does."""
-        self.cut()
+        """Send SIGKILL, as in a power loss, and wait for the process to exit."""
+        self.kill_nowait()
         await self.wait()
 
-    def cut(self) -> None:
-        """The same, without waiting until it is gone."""
+    def kill_nowait(self) -> None:
+        """Send SIGKILL without waiting for the process to exit."""
         self._signal(signal.SIGKILL)
 
     def _signal(self, number: signal.Signals) -> None:

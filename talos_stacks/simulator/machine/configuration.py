@@ -1,4 +1,4 @@
-"""Reading machine configurations: what Talos refuses, what may change while a machine runs, how two differ."""
+"""Parse, validate and compare machine configurations as Talos does."""
 
 import difflib
 from collections.abc import Iterator, Mapping
@@ -9,7 +9,7 @@ from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.simulator.machine.documents import Document
 from talos_stacks.simulator.machine.settings import Settings
 
-# What Talos takes into use without a reboot, below the v1alpha1 document.
+# The fields of the v1alpha1 document that Talos applies without a reboot.
 _IMMEDIATE = ("debug", "cluster")
 _IMMEDIATE_MACHINE = (
     *("ca", "acceptedCAs", "time", "certSANs", "install", "network", "sysfs", "sysctls", "logging", "controlPlane"),
@@ -19,7 +19,7 @@ _IMMEDIATE_FEATURES = ("kubernetesTalosAPIAccess", "kubePrism", "hostDNS", "imag
 
 
 class RefusedError(Exception):
-    """A configuration that the machine does not take; the text says why and holds no secret."""
+    """The machine rejects a configuration. The message gives the reason and contains no secret."""
 
 
 class UnparsableError(RefusedError):
@@ -27,7 +27,7 @@ class UnparsableError(RefusedError):
 
 
 def read(text: str) -> Settings:
-    """A configuration that was taken before; raises RefusedError when it cannot be read."""
+    """Parse a configuration that was accepted earlier. Raises RefusedError if it cannot be parsed."""
     try:
         return _settings(parse_configuration(text))
     except ConfigError as error:
@@ -35,9 +35,9 @@ def read(text: str) -> Settings:
 
 
 def check(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, tuple[str, ...]]:
-    """A configuration that somebody sends to a machine of this Talos version, with the validator's warnings.
+    """Validate a configuration for a machine with this Talos version, and return it with the warnings.
 
-    Raises RefusedError for what that version does not know, and for a Kubernetes that it does not run.
+    Raises RefusedError for fields that the version does not know, and for an unsupported Kubernetes version.
     """
     try:
         configuration = parse_configuration(text, version)
@@ -50,8 +50,8 @@ def check(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, 
     return _settings(configuration), tuple(map(str, warnings))
 
 
-def unreadable(text: str, version: str) -> str:
-    """Why a machine of this Talos version cannot boot with the configuration on its disk; empty where it can."""
+def parse_error(text: str, version: str) -> str:
+    """Return why this Talos version cannot parse the configuration on its disk, or an empty string."""
     try:
         parse_configuration(text, version)
     except ConfigError as error:
@@ -60,11 +60,11 @@ def unreadable(text: str, version: str) -> str:
 
 
 def needs_reboot(before: Settings, after: Settings) -> tuple[str, ...]:
-    """The paths that differ and that Talos cannot change while it runs; none when it can take all of it at once.
+    """Return the changed paths that Talos cannot apply without a reboot.
 
-    Only the v1alpha1 document matters: every other document is taken into use as it comes.
+    Only the v1alpha1 document matters. All other documents take effect immediately.
     """
-    return tuple(_differences(_rest(before), _rest(after), ""))
+    return tuple(_differences(_reboot_only_fields(before), _reboot_only_fields(after), ""))
 
 
 def diff(before: str | None, after: str) -> str:
@@ -79,7 +79,7 @@ def _settings(configuration: Configuration) -> Settings:
     return Settings((*main, *({**document.values, "kind": document.kind} for document in others)))
 
 
-def _rest(settings: Settings) -> dict[str, Any]:
+def _reboot_only_fields(settings: Settings) -> dict[str, Any]:
     document = next((dict(document) for document in settings.documents if "kind" not in document), {})
     machine = {key: value for key, value in settings.machine.items() if key not in _IMMEDIATE_MACHINE}
     features = machine.get("features")
@@ -92,7 +92,7 @@ def _differences(before: object, after: object, path: str) -> Iterator[str]:
     if isinstance(before, Mapping) and isinstance(after, Mapping):
         for key in sorted({*map(str, before), *map(str, after)}):
             yield from _differences(_entry(before, key), _entry(after, key), f"{path}.{key}")
-    elif (before or None) != (after or None):  # Talos does not tell an empty value from a missing one
+    elif (before or None) != (after or None):  # Talos treats an empty value like a missing one
         yield path
 
 

@@ -1,16 +1,15 @@
-"""A machine as people see it."""
+"""The status of a machine, as the lab reports it."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from talos_stacks.simulator.machine.boot_session import BootSession
+from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.settings import Settings
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.machine import Machine
 
-
-def describe(machine: "Machine") -> dict[str, Any]:
-    """Plain data about a machine, without a secret."""
-    session = machine.session
+def describe(machine: MachineState, session: BootSession | None) -> dict[str, Any]:
+    """Return the status as plain data without secrets. ``session`` is None while Talos is not running."""
+    entry = session.entry if session else machine.next_entry
     settings = session.settings if session else Settings(())
     etcd = session.etcd if session else None
     return {
@@ -23,10 +22,10 @@ def describe(machine: "Machine") -> dict[str, Any]:
         "role": settings.role if settings.complete else "",
         "hostname": session.hostname if session else "",
         "cluster": settings.cluster_name if settings.complete else "",
-        "talos": machine.version,
-        "schematic": machine.entry.schematic,
+        "talos": entry.version,
+        "schematic": entry.schematic,
         "etcd": {"state": etcd.state, "healthy": etcd.healthy, "member": f"{machine.member:016x}"} if etcd else None,
         "joined": bool(session and session.kubelet.joined),
         "vips": [vip.ip for vip in session.vips if vip.held] if session else [],
-        "faults": machine.world.faults.active(machine.name),
+        "faults": machine.simulation.faults.active(machine.name),
     }

@@ -1,56 +1,52 @@
-"""The discovery service of the lab's clusters: which machines there are, also for a while after one is gone."""
+"""A simulated discovery service, which lists the members of a cluster, including those that recently went away."""
 
 import ipaddress
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.simulator.machine.views import NodeView
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
-_KEPT = 1800.0  # simulated seconds for which a machine that is not heard of is still listed
+_TTL = 1800.0  # simulated seconds for which a machine stays listed after its last update
 
 
 @dataclass(frozen=True)
 class Affiliate:
-    """What a machine told of itself when it was last heard of, in simulated seconds."""
+    """The last update from a machine. ``updated`` is its time in simulated seconds."""
 
     uuid: str
     hostname: str
     address: ipaddress.IPv4Address | ipaddress.IPv6Address
     role: str
     version: str
-    at: float
+    updated: float
 
 
 class Discovery:
-    """Owns what machines told of themselves, by cluster. Only a reset takes a machine out before its time."""
+    """The affiliates of each cluster. Only a reset removes one before its TTL expires."""
 
     def __init__(self, clock: Clock) -> None:
-        """Nobody was heard of yet."""
         self._clock = clock
-        self._known: dict[tuple[str, str], Affiliate] = {}
+        self._affiliates: dict[tuple[str, str], Affiliate] = {}
 
-    def hear(self, session: "Session") -> None:
-        """Note what a machine that runs tells of itself."""
-        hardware, settings = session.machine.hardware, session.settings
-        self._known[(settings.cluster_key, hardware.uuid)] = Affiliate(
+    def refresh(self, node: NodeView) -> None:
+        """Store an update from a running machine."""
+        hardware, settings = node.hardware, node.settings
+        self._affiliates[(settings.cluster_key, hardware.uuid)] = Affiliate(
             hardware.uuid,
-            session.hostname,
-            ipaddress.ip_address(session.address),
+            node.hostname,
+            ipaddress.ip_address(node.address),
             settings.role,
-            session.entry.version,
+            node.entry.version,
             self._clock.now(),
         )
 
-    def forget(self, uuid: str) -> None:
-        """Take a machine out that leaves of its own accord."""
-        self._known = {key: known for key, known in self._known.items() if known.uuid != uuid}
+    def remove(self, uuid: str) -> None:
+        """Remove a machine that is leaving its cluster."""
+        self._affiliates = {key: affiliate for key, affiliate in self._affiliates.items() if affiliate.uuid != uuid}
 
     def members(self, cluster: str) -> Iterator[Affiliate]:
-        """The machines of a cluster."""
-        for (key, _), known in sorted(self._known.items()):
-            if key == cluster and self._clock.now() - known.at < _KEPT:
-                yield known
+        """Yield the affiliates of a cluster that have not expired."""
+        for (key, _), affiliate in sorted(self._affiliates.items()):
+            if key == cluster and self._clock.now() - affiliate.updated < _TTL:
+                yield affiliate

@@ -1,4 +1,4 @@
-"""Reading plain documents: sections, key pairs, addresses, secrets."""
+"""Helpers that read sections, CAs, addresses and secrets from plain configuration documents."""
 
 import base64
 import ipaddress
@@ -14,31 +14,31 @@ _SECRET_KEYS = frozenset(
 )
 
 
-def secrets_in(value: object, key: str = "") -> Iterator[str]:
-    """Every value under a key that names a secret."""
+def find_secrets(value: object, key: str = "") -> Iterator[str]:
+    """Yield every string that is stored under a secret key."""
     if isinstance(value, Mapping):
         for name, inner in value.items():
-            yield from secrets_in(inner, str(name))
+            yield from find_secrets(inner, str(name))
     elif isinstance(value, Sequence) and not isinstance(value, str):
         for inner in value:
-            yield from secrets_in(inner, key)
+            yield from find_secrets(inner, key)
     elif isinstance(value, str) and key in _SECRET_KEYS:
         yield value
 
 
 def section(value: object) -> Document:
-    """A mapping, empty where there is none."""
+    """Return the value if it is a mapping, else an empty mapping."""
     return value if isinstance(value, Mapping) else {}
 
 
 def authority(value: object) -> Authority:
-    """A certificate and key in base64, as configurations hold them."""
+    """Decode a CA from the base64 ``crt`` and ``key`` of a configuration."""
     pair = section(value)
     return Authority(base64.b64decode(str(pair.get("crt") or "")), base64.b64decode(str(pair.get("key") or "")))
 
 
 def bare_address(value: object) -> str:
-    """An address without its prefix length."""
+    """Return an address without its prefix length."""
     try:
         return str(ipaddress.ip_interface(str(value)).ip)
     except ValueError:

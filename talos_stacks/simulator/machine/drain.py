@@ -1,122 +1,120 @@
-"""What Talos itself does with its Node: cordon and drain it before it goes down, and uncordon it when it is back."""
+"""Talos's own handling of its Node: cordon and drain before going down, and uncordon after the boot."""
 
 import asyncio
 import ssl
 from collections.abc import Iterator, Mapping
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Answer, ask
 from talos_stacks.simulator.machine.pki import client_context
-from talos_stacks.simulator.machine.services.kubelet import API_PORT
+from talos_stacks.simulator.machine.services.endpoints import API_PORT
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
-_MARK = "talos.dev/cordoned"
+_CORDONED_ANNOTATION = "talos.dev/cordoned"
 _MIRROR = "kubernetes.io/config.mirror"
 _MERGE = {"content-type": "application/merge-patch+json"}
 _JSON = {"content-type": "application/json"}
-_CORDON, _DRAIN, _PAUSE = 60.0, 300.0, 5.0  # simulated seconds
-_POLL = 0.2  # real seconds at least between two calls
-_GRACE = 60  # seconds that a pod gets
+_CORDON_TIMEOUT, _DRAIN_TIMEOUT, _RETRY_INTERVAL = 60.0, 300.0, 5.0  # simulated seconds
+_POLL = 0.2  # minimum real seconds between two requests
+_GRACE = 60  # seconds of termination grace period for a pod
 
 
-async def cordon(session: "Session") -> bool:
-    """Cordon the Node and mark that it was Talos; one that somebody else cordoned is left alone. False without an API.
+async def cordon(session: BootContext) -> bool:
+    """Cordon the Node and annotate it as cordoned by Talos. Return False if no API server accepts the change.
 
-    A machine whose kubelet never joined has nothing to cordon.
+    A Node that is already cordoned is not annotated. A machine whose kubelet never joined has nothing to cordon.
     """
     if not session.kubelet.joined:
         return True
-    for _ in range(int(_CORDON / _PAUSE)):
-        if (node := await _node(session)) and (_cordoned(node) or await _mark(session, cordoned=True)):
-            session.machine.record("cordoned")
+    for _ in range(int(_CORDON_TIMEOUT / _RETRY_INTERVAL)):
+        if (node := await _get_node(session)) and (_is_cordoned(node) or await _set_cordoned(session, cordoned=True)):
+            session.record("cordoned")
             return True
-        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
+        await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
     return False
 
 
-async def drain(session: "Session") -> None:
-    """List the Node's pods once and evict them. A pod that a budget keeps for five minutes is left running.
+async def drain(session: BootContext) -> None:
+    """List the Node's pods once and evict them. A pod that a disruption budget blocks for five minutes keeps running.
 
     Source: Talos v1.12.11, pkg/kubernetes/kubernetes.go.
     """
-    listed = await _ask(session, f"/api/v1/pods?fieldSelector=spec.nodeName={session.hostname}")
-    items = listed.json().get("items", ()) if listed and listed.status == HTTPStatus.OK else ()
-    pods = [pod["metadata"] for pod in items if _evictable(pod["metadata"])]
+    response = await _request(session, f"/api/v1/pods?fieldSelector=spec.nodeName={session.hostname}")
+    items = response.json().get("items", ()) if response and response.status == HTTPStatus.OK else ()
+    pods = [pod["metadata"] for pod in items if _is_evictable(pod["metadata"])]
     gone = await asyncio.gather(*(_evict(session, metadata) for metadata in pods))
-    if left := [metadata["name"] for metadata, is_gone in zip(pods, gone, strict=True) if not is_gone]:
-        session.machine.record("drain-failed", pods=left)
+    if remaining := [metadata["name"] for metadata, is_gone in zip(pods, gone, strict=True) if not is_gone]:
+        session.record("drain-failed", pods=remaining)
 
 
-async def _evict(session: "Session", metadata: Mapping[str, Any]) -> bool:
-    """Evict one pod and return whether it is gone. Only a refusal by a budget is retried."""
-    place = {"name": metadata["name"], "namespace": metadata["namespace"]}
+async def _evict(session: BootContext, metadata: Mapping[str, Any]) -> bool:
+    """Evict one pod and return whether it is gone. Only a rejection by a disruption budget is retried."""
+    target = {"name": metadata["name"], "namespace": metadata["namespace"]}
     options = {"gracePeriodSeconds": _GRACE}
-    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": place, "deleteOptions": options}
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": target, "deleteOptions": options}
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
-    for _ in range(int(_DRAIN / _PAUSE)):
-        answer = await _ask(session, f"{path}/eviction", "POST", eviction, _JSON)
-        if answer is None:
+    for _ in range(int(_DRAIN_TIMEOUT / _RETRY_INTERVAL)):
+        response = await _request(session, f"{path}/eviction", "POST", eviction, _JSON)
+        if response is None:
             return False
-        if answer.status < HTTPStatus.BAD_REQUEST:
+        if response.status < HTTPStatus.BAD_REQUEST:
             return await _wait_for_deletion(session, path, metadata["uid"])
-        if answer.status != HTTPStatus.TOO_MANY_REQUESTS:
-            return answer.status == HTTPStatus.NOT_FOUND
-        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
+        if response.status != HTTPStatus.TOO_MANY_REQUESTS:
+            return response.status == HTTPStatus.NOT_FOUND
+        await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
     return False
 
 
-async def _wait_for_deletion(session: "Session", path: str, uid: str) -> bool:
+async def _wait_for_deletion(session: BootContext, path: str, uid: str) -> bool:
     """Return whether the pod is deleted, or replaced by another of its name, within its grace period."""
-    for _ in range(int(_GRACE / _PAUSE)):
-        answer = await _ask(session, path)
-        if answer and answer.status == HTTPStatus.NOT_FOUND:
+    for _ in range(int(_GRACE / _RETRY_INTERVAL)):
+        response = await _request(session, path)
+        if response and response.status == HTTPStatus.NOT_FOUND:
             return True
-        if answer and answer.status == HTTPStatus.OK and answer.json()["metadata"]["uid"] != uid:
+        if response and response.status == HTTPStatus.OK and response.json()["metadata"]["uid"] != uid:
             return True
-        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
+        await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
     return False
 
 
-async def uncordon(session: "Session") -> None:
+async def uncordon(session: BootContext) -> None:
     """Remove Talos's own cordon once the Node exists. Like Talos's NodeApplyController, retry until that succeeds."""
     while True:
-        if session.kubelet.joined and (node := await _node(session)):
-            if _MARK not in node["metadata"].get("annotations", {}):
+        if session.kubelet.joined and (node := await _get_node(session)):
+            if _CORDONED_ANNOTATION not in node["metadata"].get("annotations", {}):
                 return
-            if await _mark(session, cordoned=False):
-                session.machine.record("uncordoned")
+            if await _set_cordoned(session, cordoned=False):
+                session.record("uncordoned")
                 return
-        await session.machine.world.clock.sleep(_PAUSE, at_least=_POLL)
+        await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
 
 
-def _cordoned(node: Mapping[str, Any]) -> bool:
+def _is_cordoned(node: Mapping[str, Any]) -> bool:
     return bool(node["spec"].get("unschedulable"))
 
 
-def _evictable(metadata: Mapping[str, Any]) -> bool:
+def _is_evictable(metadata: Mapping[str, Any]) -> bool:
     controllers = [owner["kind"] for owner in metadata.get("ownerReferences") or () if owner.get("controller")]
     mirrored = _MIRROR in (metadata.get("annotations") or {})
     return bool(controllers) and not mirrored and "DaemonSet" not in controllers
 
 
-async def _node(session: "Session") -> dict[str, Any] | None:
-    answer = await _ask(session, f"/api/v1/nodes/{session.hostname}")
-    return dict(answer.json()) if answer and answer.status == 200 else None
+async def _get_node(session: BootContext) -> dict[str, Any] | None:
+    response = await _request(session, f"/api/v1/nodes/{session.hostname}")
+    return dict(response.json()) if response and response.status == 200 else None
 
 
-async def _mark(session: "Session", *, cordoned: bool) -> bool:
+async def _set_cordoned(session: BootContext, *, cordoned: bool) -> bool:
     value = "true" if cordoned else None
-    patch = {"metadata": {"annotations": {_MARK: value}}, "spec": {"unschedulable": cordoned or None}}
-    answer = await _ask(session, f"/api/v1/nodes/{session.hostname}", "PATCH", patch, _MERGE)
-    return answer is not None and answer.status == 200
+    patch = {"metadata": {"annotations": {_CORDONED_ANNOTATION: value}}, "spec": {"unschedulable": cordoned or None}}
+    response = await _request(session, f"/api/v1/nodes/{session.hostname}", "PATCH", patch, _MERGE)
+    return response is not None and response.status == 200
 
 
-async def _ask(
-    session: "Session", path: str, method: str = "GET", body: object = None, headers: Mapping[str, str] | None = None
+async def _request(
+    session: BootContext, path: str, method: str = "GET", body: object = None, headers: Mapping[str, str] | None = None
 ) -> Answer | None:
     for address, context in _servers(session):
         try:
@@ -126,9 +124,8 @@ async def _ask(
     return None
 
 
-def _servers(session: "Session") -> Iterator[tuple[str, ssl.SSLContext]]:
-    for peer in session.machine.world.control_planes(session.settings):
-        if peer.session:
-            authority = peer.session.settings.kubernetes_ca
-            pair = authority.issue("talos", [CLIENT], organization="system:masters")
-            yield peer.session.address, client_context(authority.crt, pair)
+def _servers(session: BootContext) -> Iterator[tuple[str, ssl.SSLContext]]:
+    for peer in session.control_planes():
+        authority = peer.settings.kubernetes_ca
+        pair = authority.issue("talos", [CLIENT], organization="system:masters")
+        yield peer.address, client_context(authority.crt, pair)

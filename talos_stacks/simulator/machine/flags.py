@@ -27,18 +27,18 @@ def extra_flags(component: Document) -> tuple[tuple[str, str], ...]:
     """Return the ``extraArgs`` of a component's configuration as pairs; a list repeats its flag."""
     return tuple(
         (str(name), str(value).lower() if isinstance(value, bool) else str(value))
-        for name, given in section(component.get("extraArgs")).items()
-        for value in (given if isinstance(given, list) else [given])
+        for name, configured in section(component.get("extraArgs")).items()
+        for value in (configured if isinstance(configured, list) else [configured])
     )
 
 
 def flag_error(component: str, version: str, flags: tuple[tuple[str, str], ...]) -> str:
     """Return why a component of this Kubernetes version exits at once with these flags, or an empty string."""
-    for given, value in flags:
-        name = given.replace("_", "-")
+    for flag, value in flags:
+        name = flag.replace("_", "-")
         kind = _types()[component].get(name)
         if not _exists(component, version, name, listed=kind is not None):
-            return f"unknown flag: --{given}"
+            return f"unknown flag: --{flag}"
         if kind in _VALUES and not re.fullmatch(_VALUES[kind][0], value):
             return f'invalid argument "{value}" for "--{name}" flag: {_value_error(kind, value)}'
     return ""
@@ -52,8 +52,8 @@ def _exists(component: str, version: str, name: str, *, listed: bool) -> bool:
 
 
 def _value_error(kind: str, value: str) -> str:
-    if kind == "duration" and (found := re.fullmatch(r"\d+([a-z]*)", value)):
-        problem = f'unknown unit "{found[1]}"' if found[1] else "missing unit"
+    if kind == "duration" and (match := re.fullmatch(r"\d+([a-z]*)", value)):
+        problem = f'unknown unit "{match[1]}"' if match[1] else "missing unit"
         return f'time: {problem} in duration "{value}"'
     return _VALUES[kind][1].format(value)
 

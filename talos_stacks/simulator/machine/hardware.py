@@ -1,4 +1,4 @@
-"""What a simulated machine is made of."""
+"""The hardware of a simulated machine."""
 
 import hashlib
 import ipaddress
@@ -11,12 +11,12 @@ PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")
 
 
 class HardwareError(ValueError):
-    """A description of hardware that makes no machine."""
+    """The hardware description is invalid."""
 
 
 @dataclass(frozen=True)
 class Disk:
-    """One disk as ``talosctl get disks`` shows it; ``size`` in bytes."""
+    """One disk, as ``talosctl get disks`` shows it. ``size`` is in bytes."""
 
     name: str = "/dev/sda"
     size: int = 64 * 1024**3
@@ -31,10 +31,13 @@ class Disk:
 class Hardware:
     """A machine before anything is installed.
 
-    ``boot_media``: whether it can still boot Talos when its disk is empty (ISO, network). A machine whose disk was made
-    from an image (any other platform than ``metal``) is installed already and, once wiped, has nothing to boot.
-    ``zone``: where in a cloud it is. ``memory`` in MiB. ``ports``: the network ports by bus path; without any it has
-    what a configuration asks for. ``architecture`` is what Talos and Go call its processors.
+    Attributes:
+        zone: The cloud availability zone.
+        ports: The bus paths of the network ports. If empty, the machine has any port that a configuration selects.
+        memory: The memory in MiB.
+        architecture: The CPU architecture, as Talos and Go name it.
+        boot_media: Whether the machine can boot Talos from an ISO or the network when its disk is empty. On any
+            platform but ``metal``, the disk comes from an image: Talos is preinstalled, and nothing boots after a wipe.
     """
 
     uuid: str
@@ -53,19 +56,23 @@ class Hardware:
 
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> "Hardware":
-        """From plain data; refuses unknown keys and missing ones. ``boot_media`` follows the platform."""
-        known = {item.name for item in fields(cls)}
-        if unknown := sorted(set(raw) - known):
-            raise HardwareError(f"hardware does not have {', '.join(unknown)}; it has {', '.join(sorted(known))}")
+        """Parse plain data, rejecting unknown and missing keys. ``boot_media`` defaults by platform."""
+        valid_keys = {item.name for item in fields(cls)}
+        if unknown := sorted(set(raw) - valid_keys):
+            raise HardwareError(
+                f"hardware: unknown key {', '.join(unknown)}; valid keys: {', '.join(sorted(valid_keys))}"
+            )
         if missing := [key for key in ("uuid", "name", "address") if not raw.get(key)]:
-            raise HardwareError(f"hardware needs {', '.join(missing)}")
+            raise HardwareError(f"hardware: missing required key {', '.join(missing)}")
         values = {**raw}
         if values.get("platform", "metal") not in PLATFORMS:
-            raise HardwareError(f"platform {values['platform']!r} is not simulated; there are {', '.join(PLATFORMS)}")
+            raise HardwareError(
+                f"platform {values['platform']!r} is not simulated; valid platforms: {', '.join(PLATFORMS)}"
+            )
         try:
             ipaddress.ip_address(str(values["address"]))
         except ValueError as error:
-            raise HardwareError(f"hardware address {values['address']!r} is no IP address") from error
+            raise HardwareError(f"hardware address {values['address']!r} is not an IP address") from error
         if "disks" in values:
             values["disks"] = tuple(_disk(disk) for disk in values["disks"])
         values["ports"] = tuple(values.get("ports", ()))
@@ -74,12 +81,12 @@ class Hardware:
 
     @property
     def preinstalled(self) -> bool:
-        """Whether the disk came with Talos on it."""
+        """Whether the disk comes with Talos installed."""
         return self.platform != "metal"
 
     @property
     def stable_name(self) -> str:
-        """The host name Talos makes up when nobody gives one."""
+        """The hostname that Talos generates if none is configured."""
         digest = hashlib.sha256(self.uuid.encode()).hexdigest()
         return f"talos-{digest[:3]}-{digest[3:6]}"
 
@@ -88,8 +95,8 @@ def _disk(raw: object) -> Disk:
     if isinstance(raw, Disk):
         return raw
     if not isinstance(raw, Mapping):
-        raise HardwareError(f"a disk is a mapping, not {type(raw).__name__}")
-    known = {item.name for item in fields(Disk)}
-    if unknown := sorted(set(raw) - known):
-        raise HardwareError(f"a disk does not have {', '.join(unknown)}; it has {', '.join(sorted(known))}")
+        raise HardwareError(f"disk: expected a mapping, got {type(raw).__name__}")
+    valid_keys = {item.name for item in fields(Disk)}
+    if unknown := sorted(set(raw) - valid_keys):
+        raise HardwareError(f"disk: unknown key {', '.join(unknown)}; valid keys: {', '.join(sorted(valid_keys))}")
     return Disk(**raw)

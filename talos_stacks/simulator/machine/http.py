@@ -1,6 +1,6 @@
-"""HTTP/1.1 over TLS on asyncio: etcd's JSON gateway is asked with it, the small API server answers with it.
+"""An asyncio client and server for HTTP/1.1 over TLS, used for etcd's JSON gateway and the mini API server.
 
-``h11`` knows the protocol. Here are the sockets, which a killed machine cuts without a word.
+``h11`` implements the protocol. This module manages the sockets, so that a simulated power loss can abort them.
 """
 
 import asyncio
@@ -16,35 +16,35 @@ import h11
 
 from talos_stacks.clients.talos.address_map import written
 
-_LONGEST = 64 * 1024 * 1024  # bytes of one body
-_PIECE = 64 * 1024  # bytes of one read
-_TURNS = 3  # of the event loop, from a connection that the system has taken to one that a server counts as its own
+_MAX_BODY = 64 * 1024 * 1024  # bytes
+_READ_SIZE = 64 * 1024  # bytes
+_ACCEPT_ITERATIONS = 3  # event loop iterations from the kernel accepting a connection until the server tracks it
 _Head: TypeAlias = h11.Request | h11.Response
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What a server answered."""
+    """An HTTP response."""
 
     status: int
     body: bytes = b""
     content_type: str = "application/json"
     headers: Mapping[str, str] = field(default_factory=dict)
-    """More of them."""
+    """Headers other than the content type and length."""
 
     @classmethod
     def of(cls, value: object, status: int = 200) -> "Answer":
-        """An answer in JSON."""
+        """Return a response with a JSON body."""
         return cls(status, json.dumps(value).encode())
 
     def json(self) -> Any:
-        """The body as JSON; raises ValueError when it is none."""
+        """Parse the body as JSON. Raises ValueError if it is invalid."""
         return json.loads(self.body)
 
 
 @dataclass(frozen=True)
 class Request:
-    """What a client asked; ``organizations`` come from its certificate, ``name`` is the certificate's common name."""
+    """An HTTP request. ``name`` (the common name) and ``organizations`` come from the client certificate."""
 
     method: str
     path: str
@@ -54,23 +54,22 @@ class Request:
     organizations: tuple[str, ...] = ()
 
 
-async def ask(host: str, port: int, context: ssl.SSLContext, path: str, **how: Any) -> Answer:
-    """Ask once, as ``Client.ask`` does, on a connection of its own."""
+async def ask(host: str, port: int, context: ssl.SSLContext, path: str, **options: Any) -> Answer:
+    """Send one request on a new connection. ``options`` are the keyword arguments of ``Client.ask``."""
     client = Client(context)
     try:
-        return await client.ask(host, port, path, **how)
+        return await client.ask(host, port, path, **options)
     finally:
         client.close()
 
 
 class Client:
-    """Asks servers, who know it by the certificate of ``context``. Owns its connections.
+    """An HTTP client that authenticates with the certificate in ``context``.
 
-    One that was answered is kept for the next question: shaking hands costs more than anything else that is done here.
+    It reuses connections, because a TLS handshake costs more than anything else that it does.
     """
 
     def __init__(self, context: ssl.SSLContext) -> None:
-        """Connect to nobody yet."""
         self._context = context
         self._idle: dict[tuple[str, int, str], list[_Connection]] = {}
 
@@ -84,40 +83,40 @@ class Client:
         body: object = None,
         headers: Mapping[str, str] | None = None,
         timeout: float = 5.0,
-        known_as: str | None = None,
+        server_name: str | None = None,
     ) -> Answer:
-        """One exchange within ``timeout`` real seconds; raises OSError or TimeoutError.
+        """Send one request, within ``timeout`` real seconds. Raises OSError or TimeoutError.
 
-        The server's certificate must be for ``known_as``, or else for ``host``.
+        The server's certificate must be valid for ``server_name``, which defaults to ``host``.
         """
         data = b"" if body is None else json.dumps(body).encode()
-        where = written(host, port)
-        fields = {"host": where, "content-length": str(len(data)), **(headers or {})}
+        server_address = written(host, port)
+        fields = {"host": server_address, "content-length": str(len(data)), **(headers or {})}
         request = h11.Request(method=method, target=path, headers=list(fields.items()))
-        idle = self._idle.setdefault((host, port, known_as or host), [])
+        idle = self._idle.setdefault((host, port, server_name or host), [])
         async with asyncio.timeout(timeout):
             while idle and not idle[-1].is_open:
-                idle.pop().cut()
-            connection = idle.pop() if idle else await _Connection.open(host, port, self._context, known_as or host)
+                idle.pop().abort()
+            connection = idle.pop() if idle else await _Connection.open(host, port, self._context, server_name or host)
             try:
-                answer = await connection.exchange(request, data)
+                response = await connection.exchange(request, data)
             except h11.ProtocolError as error:
-                connection.cut()
-                raise ConnectionError(f"{where} closed the connection in the middle of an answer") from error
+                connection.abort()
+                raise ConnectionError(f"{server_address} closed the connection in the middle of a response") from error
             except BaseException:
-                connection.cut()
+                connection.abort()
                 raise
-        if answer is None:
-            connection.cut()
-            raise ConnectionError(f"{where} closed the connection before it answered")
+        if response is None:
+            connection.abort()
+            raise ConnectionError(f"{server_address} closed the connection without a response")
         idle.append(connection)
-        return answer
+        return response
 
     def close(self) -> None:
-        """Cut the connections that are kept."""
+        """Abort the idle connections."""
         for idle in self._idle.values():
             while idle:
-                idle.pop().cut()
+                idle.pop().abort()
 
 
 class _Connection:
@@ -126,26 +125,26 @@ class _Connection:
         self._protocol = h11.Connection(h11.CLIENT)
 
     @classmethod
-    async def open(cls, host: str, port: int, context: ssl.SSLContext, known_as: str) -> "_Connection":
-        return cls(*await asyncio.open_connection(host, port, ssl=context, server_hostname=known_as))
+    async def open(cls, host: str, port: int, context: ssl.SSLContext, server_name: str) -> "_Connection":
+        return cls(*await asyncio.open_connection(host, port, ssl=context, server_hostname=server_name))
 
     @property
     def is_open(self) -> bool:
-        """Whether another question can be asked, as far as the other side has said."""
+        """Whether the connection can take another request, as far as is known."""
         return self._protocol.our_state is h11.IDLE and not (self._reader.at_eof() or self._writer.is_closing())
 
     async def exchange(self, request: h11.Request, data: bytes) -> Answer | None:
-        """Ask; None where the other side closed instead of answering."""
+        """Send a request and return the response, or None if the peer closed the connection instead."""
         _send(self._protocol, self._writer, request, data)
         await self._writer.drain()
-        answer, content = await _receive(self._protocol, self._reader)
-        if not isinstance(answer, h11.Response):
+        response, content = await _receive(self._protocol, self._reader)
+        if not isinstance(response, h11.Response):
             return None
         if self._protocol.our_state is self._protocol.their_state is h11.DONE:
             self._protocol.start_next_cycle()
-        return Answer(answer.status_code, content)
+        return Answer(response.status_code, content)
 
-    def cut(self) -> None:
+    def abort(self) -> None:
         self._writer.transport.abort()
 
 
@@ -155,77 +154,76 @@ def _send(connection: h11.Connection, writer: asyncio.StreamWriter, head: _Head,
 
 
 async def _receive(connection: h11.Connection, reader: asyncio.StreamReader) -> tuple[_Head | None, bytes]:
-    """Read one whole message; None where the other side is done. Raises h11.ProtocolError for what is none."""
+    """Read one whole message. The head is None if the peer closed. Raises h11.ProtocolError for invalid HTTP."""
     head: _Head | None = None
     body = bytearray()
     while True:
         event = connection.next_event()
         if event is h11.NEED_DATA:
-            connection.receive_data(await reader.read(_PIECE))
+            connection.receive_data(await reader.read(_READ_SIZE))
         elif isinstance(event, h11.Request | h11.Response):
             head = event
         elif isinstance(event, h11.Data):
             body += event.data
-            if len(body) > _LONGEST:
+            if len(body) > _MAX_BODY:
                 raise h11.RemoteProtocolError("the body is too long", error_status_hint=413)
         elif not isinstance(event, h11.InformationalResponse):  # the end of the message or of the connection
             return head, bytes(body)
 
 
 class WebServer:
-    """Listens on one address and port and answers with ``handler``; owns its connections."""
+    """An HTTPS server that passes every request to ``handler`` and tracks its connections."""
 
     def __init__(self, handler: Callable[[Request], Awaitable[Answer]]) -> None:
-        """Remember the handler; nothing listens yet."""
         self._handler = handler
         self._servers: list[asyncio.Server] = []
         self._writers: set[asyncio.StreamWriter] = set()
         self._idle: set[asyncio.StreamWriter] = set()
-        self._ends = False
+        self._closing = False
 
     async def listen(self, host: str, port: int, context: ssl.SSLContext) -> asyncio.Server:
-        """Listen on one more address; raises OSError when it is taken or not ours."""
+        """Listen on one more address. Raises OSError if the address is in use or not local."""
         server = await asyncio.start_server(self._serve, host, port, ssl=context)
         self._servers.append(server)
         return server
 
     def close(self) -> None:
-        """Stop listening and cut every connection, as a killed process does."""
+        """Stop listening and abort every connection, as when the process is killed."""
         for server in self._servers:
             server.close()
         for writer in list(self._writers):
             writer.transport.abort()
         self._servers.clear()
 
-    async def finish(self, within: float) -> None:
-        """Listen no more and answer what was asked, for so many real seconds: as a process does that is told to end."""
-        # Python 3.11 waits for open connections only if it was asked to before the close.
+    async def finish(self, timeout: float) -> None:
+        """Shut down gracefully: stop listening, and finish in-flight requests for up to ``timeout`` real seconds."""
+        # Python 3.11 waits for open connections only if wait_closed() was called before close().
         closed = [asyncio.ensure_future(server.wait_closed()) for server in self._servers]
         await asyncio.sleep(0)
         quiet = 0
-        while (quiet := 0 if _knocked(self._servers) else quiet + 1) < _TURNS:
+        while (quiet := 0 if _has_pending_connection(self._servers) else quiet + 1) < _ACCEPT_ITERATIONS:
             await asyncio.sleep(0)
-        self._ends = True
+        self._closing = True
         for server in self._servers:
             server.close()
         for writer in self._idle:
             writer.close()
         if closed:
-            await asyncio.wait(closed, timeout=within)
+            await asyncio.wait(closed, timeout=timeout)
         self.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._writers.add(writer)
         connection = h11.Connection(h11.SERVER)
         with contextlib.suppress(OSError, h11.ProtocolError):
-            while request := await _request(connection, reader, writer):
+            while request := await _read_request(connection, reader, writer):
                 self._idle.discard(writer)
-                answer = await self._handler(request)
-                own = {"content-type": answer.content_type, "content-length": str(len(answer.body))}
-                headers = [*(own | dict(answer.headers)).items()]
-                _send(connection, writer, h11.Response(status_code=answer.status, headers=headers), answer.body)
+                response = await self._handler(request)
+                content_headers = {"content-type": response.content_type, "content-length": str(len(response.body))}
+                headers = [*(content_headers | dict(response.headers)).items()]
+                _send(connection, writer, h11.Response(status_code=response.status, headers=headers), response.body)
                 await writer.drain()
-                if connection.our_state is h11.MUST_CLOSE or self._ends:
+                if connection.our_state is h11.MUST_CLOSE or self._closing:
                     break
                 connection.start_next_cycle()
                 self._idle.add(writer)
@@ -234,12 +232,12 @@ class WebServer:
         writer.close()
 
 
-def _knocked(servers: Sequence[asyncio.Server]) -> bool:
-    """Whether anybody waits to be accepted."""
+def _has_pending_connection(servers: Sequence[asyncio.Server]) -> bool:
+    """Return whether a connection is waiting to be accepted."""
     return bool(select.select([socket for server in servers for socket in server.sockets], [], [], 0)[0])
 
 
-async def _request(
+async def _read_request(
     connection: h11.Connection, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> Request | None:
     head, body = await _receive(connection, reader)

@@ -4,13 +4,10 @@ Source: Talos v1.13.9, internal/app/machined/pkg/controllers/cri/image_gc.go.
 """
 
 from collections import Counter
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 INTERVAL = 900.0
 """Simulated seconds between two sweeps."""
@@ -21,15 +18,14 @@ GRACE_SWEEPS = 4
 class ImageCollector:
     """Deletes images that have been unused for an hour of this boot, such as an installer that was pulled early."""
 
-    def __init__(self, session: "Session") -> None:
-        """Start counting at this boot."""
+    def __init__(self, session: BootContext) -> None:
         self._session = session
         self._sweeps = Counter[str]()
 
     async def run(self) -> None:
         """Sweep until the session ends."""
         while True:
-            await self._session.machine.world.clock.sleep(INTERVAL, at_least=0.1)
+            await self._session.clock.sleep(INTERVAL, at_least=0.1)
             self.sweep()
 
     def sweep(self) -> None:

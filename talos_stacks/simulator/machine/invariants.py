@@ -1,4 +1,4 @@
-"""What must never happen to a cluster, watched over the whole world from the journal alone."""
+"""Detect violations of cluster invariants in the whole lab, using only the journal."""
 
 from dataclasses import dataclass, field
 
@@ -21,37 +21,37 @@ INSTALLED_TWICE = "a machine installed twice for one upgrade"
 class _Cluster:
     bootstrapped: str = ""
     id: str = ""
-    revisions: dict[str, int] = field(default_factory=dict)  # what each member answered last
+    revisions: dict[str, int] = field(default_factory=dict)  # the last revision that each member reported
     voting: set[str] = field(default_factory=set)
     up: set[str] = field(default_factory=set)
-    restarting: set[str] = field(default_factory=set)  # control planes whose API server was replaced, until it is up
+    restarting: set[str] = field(default_factory=set)  # nodes whose API server was replaced and is not up yet
     broken: set[str] = field(default_factory=set)
 
 
 class Invariants:
-    """Records a ``violation`` each time an invariant breaks, once until it holds again.
+    """Records a ``violation`` when an invariant breaks, and again only after it has held in between.
 
-    A cluster with one voting member has no majority to keep while that member reboots, so it is left alone. Machines
-    that are deleted count as lost only when somebody still asks the rest for something: a destroy takes them all.
+    A cluster with one voting member is exempt from the quorum invariant, because any reboot loses quorum. Deleted
+    machines count as lost only when a remaining machine gets an API call, because a destroy deletes all of them.
     """
 
     def __init__(self, journal: Journal) -> None:
-        """Watch every later entry."""
+        """Watch all later journal entries."""
         self._journal = journal
         self._clusters: dict[str, _Cluster] = {}
         self._cluster_of: dict[str, str] = {}
         self._machines: dict[str, str] = {}
-        self._upgraded: dict[str, str] = {}  # the image that each machine was upgraded to, unless it turned back
-        self._not_booted: set[str] = set()  # machines with a version that was installed and has not booted yet
-        self._on = True
-        journal.watch(self._see)
+        self._upgraded: dict[str, str] = {}  # the image that each machine was upgraded to, unless it rolled back
+        self._not_booted: set[str] = set()  # machines that have not booted their newly installed version yet
+        self._enabled = True
+        journal.watch(self._handle_entry)
 
     def off(self) -> None:
-        """Stop watching: the world ends."""
-        self._on = False
+        """Stop checking, because the lab is shutting down."""
+        self._enabled = False
 
-    def _see(self, entry: Entry) -> None:
-        if not self._on or entry["event"] == "violation":
+    def _handle_entry(self, entry: Entry) -> None:
+        if not self._enabled or entry["event"] == "violation":
             return
         machine = entry["machine"]
         if "cluster" in entry:
@@ -64,7 +64,7 @@ class Invariants:
         self._machines[machine] = entry["address"]
 
     def _on_deleted(self, machine: str, cluster: _Cluster, entry: Entry) -> None:
-        """Another machine may have its name."""
+        """Forget the machine, because a new one may reuse its name."""
         self._on_wiped(machine, cluster, entry)
         self._machines.pop(machine, None)
         cluster.up.discard(machine)
@@ -75,9 +75,11 @@ class Invariants:
 
     def _on_configuration(self, machine: str, _: _Cluster, entry: Entry) -> None:
         for other, address in self._machines.items():
-            own = self._machines.get(machine)
-            theirs = entry["hostname"] == other or (address in entry["addresses"] and own not in entry["addresses"])
-            if other != machine and theirs:
+            own_address = self._machines.get(machine)
+            belongs_to_other = entry["hostname"] == other or (
+                address in entry["addresses"] and own_address not in entry["addresses"]
+            )
+            if other != machine and belongs_to_other:
                 self._journal.violation(WRONG_MACHINE, machine, belongs_to=other)
 
     def _on_installed(self, machine: str, _: _Cluster, entry: Entry) -> None:
@@ -101,7 +103,7 @@ class Invariants:
         self._upgraded.pop(machine, None)
 
     def _on_etcd_restored(self, machine: str, cluster: _Cluster, _: Entry) -> None:
-        """A cluster that lost its majority begins anew with the one member that has its snapshot."""
+        """Restart the cluster's history with the restored member as its only one."""
         cluster.bootstrapped = machine
         cluster.voting = {machine}
         cluster.id, cluster.revisions = "", {}
@@ -110,7 +112,7 @@ class Invariants:
     def _on_etcd_bootstrap(self, machine: str, cluster: _Cluster, _: Entry) -> None:
         if cluster.bootstrapped not in ("", machine):
             self._journal.violation(SECOND_BOOTSTRAP, machine, first=cluster.bootstrapped)
-        elif machine == cluster.bootstrapped:  # again, after it was wiped
+        elif machine == cluster.bootstrapped:  # bootstrapped again after a wipe
             cluster.id, cluster.revisions = "", {}
         cluster.bootstrapped = cluster.bootstrapped or machine
         cluster.voting.add(machine)
@@ -146,17 +148,17 @@ class Invariants:
             self._check(machine, cluster)
 
     def _on_etcd_left(self, machine: str, cluster: _Cluster, entry: Entry) -> None:
-        """Of its own accord, or removed by ``machine``: those that stay need a majority among themselves."""
+        """Check quorum among the remaining members, whether the member left or ``machine`` removed it."""
         cluster.voting.discard(entry["member"])
         self._check(machine, cluster)
 
     def _check(self, machine: str, cluster: _Cluster) -> None:
         down = cluster.voting - cluster.up
-        lost = len(cluster.voting) - len(down) < len(cluster.voting) // 2 + 1
-        self._judge(QUORUM, lost and len(cluster.voting) > 1, machine, cluster)
-        self._judge(TWO_DOWN, len(down) > 1, machine, cluster)
+        quorum_lost = len(cluster.voting) - len(down) < len(cluster.voting) // 2 + 1
+        self._update_invariant(QUORUM, quorum_lost and len(cluster.voting) > 1, machine, cluster)
+        self._update_invariant(TWO_DOWN, len(down) > 1, machine, cluster)
 
-    def _judge(self, invariant: str, broken: bool, machine: str, cluster: _Cluster) -> None:
+    def _update_invariant(self, invariant: str, broken: bool, machine: str, cluster: _Cluster) -> None:
         if not broken:
             cluster.broken.discard(invariant)
         elif invariant not in cluster.broken:

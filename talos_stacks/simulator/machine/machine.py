@@ -1,183 +1,118 @@
-"""A simulated Talos machine: power, boots, and what outlives them."""
+"""A simulated Talos machine: power, and the loop that boots and reboots it."""
 
 import asyncio
 import shutil
-from pathlib import Path
+from functools import partial
 from typing import Any
 
-from talos_stacks.simulator.machine import durations
-from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine import boot, durations
+from talos_stacks.simulator.machine.api.dispatch import serve
+from talos_stacks.simulator.machine.api.handlers import HANDLERS
+from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.describe import describe
 from talos_stacks.simulator.machine.environment import MachineWorld
 from talos_stacks.simulator.machine.hardware import Hardware
-from talos_stacks.simulator.machine.powered import Powered
+from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.session_ends import SHUTDOWN
-from talos_stacks.simulator.machine.settings import Settings
-from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, image_schematic, image_version
+from talos_stacks.simulator.machine.system_disk import BootEntry
 
 
-class Machine(Powered):
-    """One machine of a world. Owns its power, its system disk and the session that runs while it is up.
+class Machine(MachineState):
+    """A Talos machine. While it is powered on, it runs one boot session after another."""
 
-    Refuses a uuid, name or address that another machine of the world has (ValueError).
-    """
-
-    def __init__(self, hardware: Hardware, world: MachineWorld) -> None:
-        """Add the machine to the world, without power."""
-        super().__init__(hardware.name, world)
-        self.hardware = hardware
-        self.disk = SystemDisk()
-        if hardware.preinstalled:
-            self.disk.write("", hardware.talos_version, hardware.schematic)
-        self.session: Session | None = None
-        self.cluster = self.role = ""  # which cluster it was configured for, as discovery remembers it
-        self.member = 0  # etcd member id, kept with the data
-        self.restored = False  # its etcd has just started from a snapshot
-        self.images: set[tuple[int, str]] = set()  # pulled container images, by namespace and name
+    def __init__(self, hardware: Hardware, simulation: MachineWorld) -> None:
+        """Add the machine, powered off. Raises ValueError if another machine has its UUID, name or address."""
+        super().__init__(hardware, simulation)
+        self.session: BootSession | None = None
         self._fault_cleared = asyncio.Event()
-        world.register(self)
+        simulation.register(self)
         self.record("registered", address=hardware.address, uuid=hardware.uuid)
 
-    @property
-    def directory(self) -> Path:
-        """Where its etcd lives."""
-        return self.world.workdir / self.hardware.uuid
-
-    @property
-    def snapshot(self) -> Path:
-        """The snapshot of etcd that was uploaded to it, if there is one."""
-        return self.directory / "etcd.snapshot"
-
     async def power_on(self) -> None:
-        """Press the button; a machine that runs takes no notice."""
-        if self._life and not self._life.done():
+        """Power the machine on, unless it is on already."""
+        if self._task and not self._task.done():
             return
         self.directory.mkdir(parents=True, mode=0o700, exist_ok=True)
-        self._begin("booting", self._live())
+        self._start_task("booting", self._boot_loop())
 
     async def delete(self) -> None:
-        """Remove the machine from the world, with its disk."""
-        self.world.forget(self)
+        """Power the machine off and delete it, with its disk."""
+        self.simulation.forget(self)
         self.record("deleted")
         await self.power_off()
         shutil.rmtree(self.directory, ignore_errors=True)
 
     def describe(self) -> dict[str, Any]:
-        """What a person wants to see of it, in plain data and without a secret."""
-        return describe(self)
+        """Return the machine's status as plain data without secrets."""
+        return describe(self, self.session)
 
     @property
     def entry(self) -> BootEntry:
-        """What runs, or would after power on: from the disk or, without Talos on it, from the boot media."""
-        if self.session:
-            return self.session.entry
-        return self.disk.default or BootEntry("", self.hardware.talos_version, self.hardware.schematic)
+        """The running boot entry, or the one that the next boot would use."""
+        return self.session.entry if self.session else self.next_entry
 
     @property
     def version(self) -> str:
-        """The Talos version that runs, or would after power on."""
+        """The running Talos version, or the one that the next boot would use."""
         return self.entry.version
 
-    def note(self, settings: Settings) -> None:
-        """Remember whom it belongs to, and tell the journal what it must never hold."""
-        self.cluster, self.role = settings.cluster_key, settings.role
-        self.world.journal.keep_secret(settings.secrets())
-
-    def persist(self, text: str) -> None:
-        """Keep a configuration on the disk, if there is one to keep it on: without Talos on it, memory only."""
-        if self.disk.installed:
-            self.disk.configuration = text
-
-    def install(self, image: str, text: str | None) -> None:
-        """Write Talos and the configuration to an empty disk."""
-        self.disk.configuration = text
-        self.write(image, image_version(image, self.hardware.talos_version))
-
-    def write(self, image: str, version: str) -> None:
-        """Write a version of Talos to the disk; the next boot takes it."""
-        running = self.disk.default
-        self.disk.write(image, version, image_schematic(image))
-        self.record("installed", image=image, version=version, beside=running.version if running else "")
-
-    def missing(self, image: str) -> str:
-        """Why an image cannot be pulled; empty where it can."""
-        return f"{image}: not found" if self.fault("image-missing") else self.world.registry.missing(image)
-
-    def wipe(self) -> None:
-        """Lose everything on the system disk."""
-        self.disk = SystemDisk()
-        self.cluster = self.role = ""
-        self.lose_data()
-        self.lose_etcd()
-        self.record("wiped")
-
-    def lose_data(self) -> None:
-        """Lose images and what was uploaded."""
-        self.images = set()
-        self.snapshot.unlink(missing_ok=True)
-
-    def lose_etcd(self) -> None:
-        """Lose etcd's data."""
-        self.member = 0
-        shutil.rmtree(self.directory / "etcd", ignore_errors=True)
-
-    async def _live(self) -> None:
+    async def _boot_loop(self) -> None:
         while True:
             await self._boot()
             if not self.disk.installed and not self.hardware.boot_media:
                 self.stage = "nothing to boot from"
                 return self.record("nothing-to-boot")
-            ending = await self._run()
-            if ending == SHUTDOWN:
+            outcome = await self._run_session()
+            if outcome == SHUTDOWN:
                 self.stage = "off"
                 return self.record("power-off", why="shut down")
             self.record("reboot")
-            await self._come_back()
-            await self.world.clock.sleep(durations.FIRMWARE)
+            await self._wait_while_hung()
+            await self.simulation.clock.sleep(durations.FIRMWARE)
 
     async def _boot(self) -> None:
         self.stage = "booting"
         if self.fault("etcd-lost"):
-            self.lose_etcd()
-        await self.world.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
+            self.wipe_etcd()
+        await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
         self.record("boot", version=self.version)
 
-    async def _run(self) -> str:
-        session = self.session = Session(self)
-        cut = True
+    async def _run_session(self) -> str:
+        session = self.session = BootSession(self, partial(serve, implementations=HANDLERS))
+        power_loss = True
         try:
-            ending = await session.run()
-            cut = False
+            outcome = await session.run(boot.boot)
+            power_loss = False
         finally:
             try:
-                await self._close(session, cut)
+                await self._close(session, power_loss)
             finally:
                 self.session = None
-        return ending
+        return outcome
 
-    async def _close(self, session: Session, cut: bool) -> None:
-        closing = asyncio.ensure_future(session.close(cut=cut))
+    async def _close(self, session: BootSession, power_loss: bool) -> None:
+        closing = asyncio.ensure_future(session.close(power_loss=power_loss))
         try:
             await asyncio.shield(closing)
-        except asyncio.CancelledError:  # the power went while it shut down in good order
+        except asyncio.CancelledError:  # power was lost during the graceful shutdown
             closing.cancel()
             await asyncio.gather(closing, return_exceptions=True)
-            await session.close(cut=True)
+            await session.close(power_loss=True)
             raise
 
-    async def _come_back(self) -> None:
+    async def _wait_while_hung(self) -> None:
         while self.fault("never-back"):
             self.stage = "hangs"
             self._fault_cleared.clear()
             await self._fault_cleared.wait()
 
-    def fault_switched(self, fault: str, on: bool) -> None:
-        """React to a fault that was switched on or off."""
+    def on_fault_change(self, fault: str, on: bool) -> None:
+        """Handle a fault that was switched on or off."""
         self.record("fault", fault=fault, on=on)
         if not on:
             self._fault_cleared.set()
         if fault == "refuse" and self.session:
-            self.session.api_port.plug(refuse=on)
+            self.session.api_port.set_refusing(refuse=on)
         if fault == "clock-skew" and not on and self.session and self.session.running:
-            # Talos makes its certificates anew when its time is synchronised: those of before are of another time.
-            self.session.spawn(self.session.api_port.again())
+            # Talos reissues its certificates after time sync, because the old ones have the wrong validity period.
+            self.session.spawn(self.session.api_port.reopen())

@@ -1,4 +1,4 @@
-"""Certificates of simulated machines: what Talos issues from the authorities in its configuration."""
+"""Certificates and TLS contexts of simulated machines, issued from the CAs in their configurations."""
 
 import contextlib
 import hashlib
@@ -17,14 +17,14 @@ from talos_stacks.machinery import KeyPair, pki
 from talos_stacks.machinery.pki import issue, named
 
 CURVE = "prime256v1"
-"""For handshakes inside the lab. Some systems prefer P-384, which takes fifteen times as long."""
-_VALIDITY = timedelta(hours=24)  # as Talos's own short-lived certificates
+"""The curve for TLS handshakes in the lab. Some systems prefer P-384, which takes fifteen times as long."""
+_VALIDITY = timedelta(hours=24)  # the same as Talos's short-lived certificates
 _SLACK = timedelta(minutes=5)
 
 
 @dataclass(frozen=True)
 class Pair:
-    """A certificate and its key, both PEM; the key stays out of ``repr``."""
+    """A certificate and its key, both PEM. The key is excluded from ``repr``."""
 
     crt: bytes
     key: bytes = field(repr=False)
@@ -32,14 +32,14 @@ class Pair:
 
 @dataclass(frozen=True)
 class Authority:
-    """A certificate authority as a configuration holds it: PEM, and no key on a worker."""
+    """A CA from a configuration, in PEM. Workers do not have the key."""
 
     crt: bytes
     key: bytes = field(repr=False, default=b"")
 
     @property
     def fingerprint(self) -> str:
-        """What tells it from others, public: the same wherever its certificate is kept."""
+        """A public identifier of the CA that does not depend on whitespace in the PEM."""
         return hashlib.sha256(b"".join(self.crt.split())).hexdigest()
 
     def issue(
@@ -51,16 +51,18 @@ class Authority:
         hosts: Sequence[str] = (),
         skew: float = 0.0,
     ) -> Pair:
-        """Issue a certificate for ``hosts`` (addresses or names); ``skew`` seconds move the machine's idea of now.
+        """Issue a certificate for ``hosts`` (addresses or names). ``skew`` is the machine's clock offset in seconds.
 
-        Raises ValueError when the authority has no key or one that cannot be read.
+        Raises ValueError if the CA's key is missing or invalid.
         """
         if not self.key:
             raise ValueError("this certificate authority has no key")
-        begin = datetime.now(UTC) + timedelta(seconds=skew) - _SLACK
+        not_before = datetime.now(UTC) + timedelta(seconds=skew) - _SLACK
         ca, key = KeyPair(self.crt.decode(), self.key.decode()), ec.generate_private_key(ec.SECP256R1())
-        made = issue(ca, key, named(organization, name), usages, now=begin, lifetime=_SLACK + _VALIDITY, hosts=hosts)
-        return Pair(made.crt.encode(), made.key.encode())
+        issued = issue(
+            ca, key, named(organization, name), usages, now=not_before, lifetime=_SLACK + _VALIDITY, hosts=hosts
+        )
+        return Pair(issued.crt.encode(), issued.key.encode())
 
 
 @lru_cache(maxsize=4096)
@@ -75,13 +77,13 @@ def issued_by(certificate: bytes, authorities: bytes) -> bool:
 
 
 def new_authority(organization: str) -> Authority:
-    """Make one that nobody knows yet."""
-    made = pki.new_authority(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), organization)
-    return Authority(made.crt.encode(), made.key.encode())
+    """Generate a self-signed CA."""
+    generated = pki.new_authority(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), organization)
+    return Authority(generated.crt.encode(), generated.key.encode())
 
 
 def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, h2: bool = False) -> ssl.SSLContext:
-    """TLS for a listener; ``clients`` are the PEM authorities that client certificates must come from."""
+    """Return a server TLS context. ``clients`` holds the PEM CAs that client certificates are verified against."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_ecdh_curve(CURVE)
@@ -96,7 +98,7 @@ def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, 
 
 
 def client_context(authority: bytes, pair: Pair | None = None, *, h2: bool = False) -> ssl.SSLContext:
-    """TLS for a call to a server whose certificate ``authority`` (PEM) vouches for."""
+    """Return a client TLS context that trusts the PEM CAs in ``authority``."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_ecdh_curve(CURVE)
     context.load_verify_locations(cadata=authority.decode())

@@ -1,4 +1,4 @@
-"""What machines with and without Talos have in common: power, faults, and a place in the journal."""
+"""The base class of Talos and kubeadm machines: power, faults and journal events."""
 
 import asyncio
 from collections.abc import Coroutine
@@ -7,44 +7,43 @@ from typing import Any
 from talos_stacks.simulator.machine.environment import MachineWorld
 
 
-class Powered:
-    """Owns what happens while the power is on. ``name`` is what the lab calls the machine."""
+class PoweredMachine:
+    """A machine with a task that runs while the power is on. ``name`` is its name in the lab."""
 
-    def __init__(self, name: str, world: MachineWorld) -> None:
-        """Have no power yet."""
-        self.name, self.world = name, world
+    def __init__(self, name: str, simulation: MachineWorld) -> None:
+        self.name, self.simulation = name, simulation
         self.stage = "off"
-        self._life: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
 
     def record(self, event: str, **fields: object) -> None:
-        """Write to the world's journal."""
-        self.world.journal.record(event, self.name, **fields)
+        """Write an event of this machine to the journal."""
+        self.simulation.journal.record(event, self.name, **fields)
 
     def fault(self, name: str) -> bool:
-        """Whether a fault is on for this machine."""
-        return self.world.faults.on(self.name, name)
+        """Return whether a fault is active on this machine."""
+        return self.simulation.faults.on(self.name, name)
 
     def fault_value(self, name: str, argument: str) -> float:
-        """An argument of a fault, 0 when it is off."""
-        return self.world.faults.value(self.name, name, argument)
+        """Return an argument of a fault, or 0 if the fault is not active."""
+        return self.simulation.faults.value(self.name, name, argument)
 
     async def power_off(self) -> None:
-        """Pull the plug: everything in memory is lost, the disk is not."""
-        if self._life:
-            self._life.cancel()
-            await asyncio.gather(self._life, return_exceptions=True)
-            self._life = None
+        """Cut the power. Memory is lost, and the disk is kept."""
+        if self._task:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+            self._task = None
             self.record("power-off")
         self.stage = "off"
 
-    def _begin(self, stage: str, life: Coroutine[Any, Any, None]) -> None:
+    def _start_task(self, stage: str, work: Coroutine[Any, Any, None]) -> None:
         self.stage = stage
         self.record("power-on")
-        self._life = asyncio.get_running_loop().create_task(life)
-        self._life.add_done_callback(self._ended)
+        self._task = asyncio.get_running_loop().create_task(work)
+        self._task.add_done_callback(self._on_task_done)
 
-    def _ended(self, life: asyncio.Task[None]) -> None:
-        if not life.cancelled() and (error := life.exception()):
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and (error := task.exception()):
             self.stage = "broken by a fault in the lab"
             self.record("defect", what=f"{type(error).__name__}: {error}")
             asyncio.get_running_loop().call_exception_handler({"message": "machine life", "exception": error})

@@ -1,4 +1,4 @@
-"""The ways a session ends."""
+"""The two outcomes of a boot session."""
 
 REBOOT = "reboot"
 SHUTDOWN = "shutdown"

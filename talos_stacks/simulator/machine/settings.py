@@ -1,4 +1,4 @@
-"""What a machine reads in its configuration: typed, from documents that were checked already."""
+"""Typed access to a validated machine configuration."""
 
 import hashlib
 from collections.abc import Iterator
@@ -9,13 +9,13 @@ from urllib.parse import urlsplit
 from talos_stacks.machinery.encryption import ENCRYPTION, IDENTITY, config_of
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.simulator.machine import links
-from talos_stacks.simulator.machine.documents import Document, authority, secrets_in, section
+from talos_stacks.simulator.machine.documents import Document, authority, find_secrets, section
 from talos_stacks.simulator.machine.pki import Authority
 
 
 @dataclass(frozen=True, repr=False)
 class Settings:
-    """One configuration as the machine's services see it. Owns no text; ``repr`` shows nothing of it."""
+    """A parsed machine configuration, as the services use it. ``repr`` shows none of its contents."""
 
     documents: tuple[Document, ...]
 
@@ -31,12 +31,12 @@ class Settings:
 
     @property
     def complete(self) -> bool:
-        """Whether a machine can boot with it: it has a v1alpha1 document."""
+        """Whether the configuration has a v1alpha1 document, which a machine needs to boot."""
         return bool(self._v1alpha1)
 
     @property
     def role(self) -> str:
-        """``controlplane`` or ``worker``; Talos's old ``init`` is a control plane."""
+        """``controlplane`` or ``worker``. Talos's deprecated ``init`` type counts as a control plane node."""
         kind = str(self.machine.get("type", "worker"))
         return "controlplane" if kind in ("controlplane", "init") else "worker"
 
@@ -47,39 +47,39 @@ class Settings:
 
     @cached_property
     def hostname(self) -> str | None:
-        """The static host name, from either of its two places."""
+        """The static hostname, from ``machine.network`` or a HostnameConfig document."""
         static = section(self.machine.get("network")).get("hostname")
         named = (document.get("hostname") for document in self.kind("HostnameConfig"))
         return next((str(name) for name in (static, *named) if name), None)
 
     @cached_property
     def os_ca(self) -> Authority:
-        """The authority of the machine API."""
+        """The CA of the Talos API."""
         return authority(self.machine.get("ca"))
 
     @cached_property
     def accepted_cas(self) -> bytes:
-        """Every authority whose clients the machine API accepts, and that it trusts itself, PEM."""
-        return _all_of(self.machine)
+        """All CAs that the Talos API trusts, for clients and for other nodes, in PEM."""
+        return _ca_bundle(self.machine)
 
     @cached_property
     def etcd_ca(self) -> Authority:
-        """The authority of etcd; only control planes have it."""
+        """The etcd CA, which only control plane nodes have."""
         return authority(section(self.cluster.get("etcd")).get("ca"))
 
     @cached_property
     def kubernetes_ca(self) -> Authority:
-        """The authority of Kubernetes."""
+        """The Kubernetes CA."""
         return authority(self.cluster.get("ca"))
 
     @cached_property
     def accepted_kubernetes_cas(self) -> bytes:
-        """Every authority whose clients the Kubernetes API accepts, and that kubelets trust, PEM."""
-        return _all_of(self.cluster)
+        """All CAs that the Kubernetes API accepts clients from and that kubelets trust, in PEM."""
+        return _ca_bundle(self.cluster)
 
     @cached_property
     def cluster_key(self) -> str:
-        """A public name for the cluster this machine belongs to: its id, as discovery has it, and its name."""
+        """A non-secret identifier of the cluster, derived from its name and its discovery ID."""
         cluster = str(self.cluster.get("id") or "")
         return f"{self.cluster_name}-{hashlib.sha256(cluster.encode()).hexdigest()[:16]}"
 
@@ -90,33 +90,33 @@ class Settings:
 
     @property
     def token(self) -> str:
-        """The token with which a worker asks trustd for its certificate."""
+        """The token with which a worker requests its certificate from trustd."""
         return str(self.machine.get("token", ""))
 
     @cached_property
     def endpoint(self) -> tuple[str, int]:
-        """Host and port of the Kubernetes API as everybody reaches it."""
+        """The host and port of the cluster endpoint."""
         url = urlsplit(self.endpoint_url)
         return url.hostname or "", url.port or 443
 
     @property
     def endpoint_url(self) -> str:
-        """The Kubernetes API as everybody reaches it, a URL."""
+        """The URL of the cluster endpoint."""
         return str(section(self.cluster.get("controlPlane")).get("endpoint", ""))
 
     @cached_property
     def cert_sans(self) -> tuple[str, ...]:
-        """Extra names in the machine API's certificate."""
+        """Extra SANs of the Talos API certificate."""
         return tuple(str(name) for name in self.machine.get("certSANs") or ())
 
     @cached_property
     def api_sans(self) -> tuple[str, ...]:
-        """Extra names in the API server's certificate."""
+        """Extra SANs of the API server certificate."""
         return tuple(str(name) for name in section(self.cluster.get("apiServer")).get("certSANs") or ())
 
     @property
     def installer(self) -> str:
-        """The installer image, empty when none is given."""
+        """The installer image, or an empty string."""
         return str(section(self.machine.get("install")).get("image", ""))
 
     @cached_property
@@ -126,11 +126,11 @@ class Settings:
         return image.rpartition(":")[2].partition("@")[0] or "v1.36.2"
 
     def image(self, component: str) -> str:
-        """The image of a part of Kubernetes, by its key in the configuration, such as ``apiServer``."""
+        """Return the image of a Kubernetes component by its configuration key, such as ``apiServer``."""
         return str(self.component(component).get("image", ""))
 
     def component(self, key: str) -> Document:
-        """The section of a part of Kubernetes, by its key in the configuration."""
+        """Return the section of a Kubernetes component by its configuration key."""
         return section((self.machine if key == "kubelet" else self.cluster).get(key))
 
     @property
@@ -140,37 +140,37 @@ class Settings:
 
     @property
     def discovery(self) -> bool:
-        """Whether the machines of a cluster find each other."""
+        """Whether cluster discovery is enabled."""
         return bool(section(self.cluster.get("discovery")).get("enabled", False))
 
     @property
     def kube_prism(self) -> bool:
-        """Whether there is a load balancer to all control planes on the machine itself."""
+        """Whether KubePrism, the node-local load balancer for the API servers, is enabled."""
         return bool(section(section(self.machine.get("features")).get("kubePrism")).get("enabled", False))
 
     @property
     def cni(self) -> str:
-        """The name of the network plugin; ``none`` means that nodes stay NotReady until somebody installs one."""
+        """The name of the CNI plugin. With ``none``, Nodes stay NotReady until one is installed."""
         return str(section(section(self.cluster.get("network")).get("cni")).get("name", "flannel"))
 
     @property
     def pod_subnets(self) -> tuple[str, ...]:
-        """The networks of the pods."""
+        """The pod CIDRs."""
         return self._subnets("podSubnets") or ("10.244.0.0/16",)
 
     @property
     def service_subnets(self) -> tuple[str, ...]:
-        """The networks of the services."""
+        """The service CIDRs."""
         return self._subnets("serviceSubnets") or ("10.96.0.0/12",)
 
     @property
     def external_cloud_provider(self) -> bool:
-        """Whether a cloud controller manager looks after the Node."""
+        """Whether a cloud controller manager initializes the Node."""
         return bool(section(self.cluster.get("externalCloudProvider")).get("enabled", False))
 
     @property
     def encryption(self) -> Document:
-        """With which keys the API server encrypts what etcd holds, as it wants to be told; empty where it does not."""
+        """The API server's configuration for encryption at rest. Empty if nothing is encrypted."""
         for document in self.kind(ENCRYPTION):
             return section(document.get("config"))
         secret = self.cluster.get("secretboxEncryptionSecret")
@@ -179,8 +179,8 @@ class Settings:
 
     @cached_property
     def vips(self) -> tuple[str, ...]:
-        """The shared addresses that the control planes hold in turn."""
-        return links.shared(self.documents)
+        """The VIPs that the control plane nodes share."""
+        return links.vips(self.documents)
 
     @cached_property
     def addresses(self) -> tuple[str, ...]:
@@ -188,12 +188,12 @@ class Settings:
         return links.addresses(self.documents)
 
     def kind(self, kind: str) -> Iterator[Document]:
-        """The documents of one kind."""
+        """Yield the documents of one kind."""
         return (document for document in self.documents if document.get("kind") == kind)
 
     def secrets(self) -> tuple[str, ...]:
-        """Every value that must never be seen in a log."""
-        return tuple(secrets_in(self.documents))
+        """Return every value that must never appear in a log."""
+        return tuple(find_secrets(self.documents))
 
     def _subnets(self, key: str) -> tuple[str, ...]:
         return tuple(map(str, section(self.cluster.get("network")).get(key) or ()))
@@ -203,6 +203,6 @@ class Settings:
         return next((document for document in self.documents if "kind" not in document), {})
 
 
-def _all_of(part: Document) -> bytes:
-    accepted = (authority(entry).crt for entry in part.get("acceptedCAs") or ())
-    return b"\n".join([authority(part.get("ca")).crt, *accepted])
+def _ca_bundle(config: Document) -> bytes:
+    accepted = (authority(entry).crt for entry in config.get("acceptedCAs") or ())
+    return b"\n".join([authority(config.get("ca")).crt, *accepted])

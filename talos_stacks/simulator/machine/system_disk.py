@@ -1,11 +1,11 @@
-"""What the system disk of a machine holds: boot loader entries, what Talos keeps beside them, the configuration."""
+"""The contents of a machine's system disk: boot entries, upgrade state and the configuration."""
 
 from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True)
 class BootEntry:
-    """One entry of the boot loader: one Talos, in one version and of one schematic (empty where no factory made it)."""
+    """One boot loader entry. ``schematic`` is empty if the image is not from an Image Factory."""
 
     image: str
     version: str
@@ -15,10 +15,12 @@ class BootEntry:
 
 @dataclass
 class SystemDisk:
-    """What survives a power cycle. The configuration is kept in memory only: nothing secret stays in a file.
+    """The state that survives a power cycle. The simulator holds it in memory, so no secret is written to a file.
 
-    ``unproven``: what an installation notes down and the machine forgets once it runs and is ready; until then a boot
-    that fails goes back to ``fallback``. ``staged``: the installer image of an upgrade that waits for the next boot.
+    Attributes:
+        unproven: Set by an upgrade, and cleared once the machine is ready. While it is set, a failed boot rolls back
+            to ``fallback``.
+        staged: The installer image of an upgrade that the next boot installs.
     """
 
     default: BootEntry | None = None
@@ -29,15 +31,15 @@ class SystemDisk:
 
     @property
     def installed(self) -> bool:
-        """Whether Talos is on it."""
+        """Whether Talos is installed."""
         return self.default is not None
 
     def write(self, image: str, version: str, schematic: str) -> BootEntry:
-        """Add an entry, which the next boot takes, and keep no other than the one that was taken until now."""
-        taken = {entry.label for entry in (self.default, self.fallback) if entry}
+        """Add an entry and make it the default. The previous default becomes the fallback; any other is deleted."""
+        labels_in_use = {entry.label for entry in (self.default, self.fallback) if entry}
         label = f"Talos-{version}"
         number = 0
-        while label in taken:
+        while label in labels_in_use:
             number += 1
             label = f"Talos-{version}~{number}"
         entry = BootEntry(image, version, schematic, label)
@@ -45,8 +47,8 @@ class SystemDisk:
         self.unproven = self.fallback is not None
         return entry
 
-    def turn_back(self) -> BootEntry | None:
-        """Let the next boot take the fallback; returns it, None where there is none."""
+    def roll_back(self) -> BootEntry | None:
+        """Make the fallback the default and return it. Return None if there is no fallback."""
         if self.fallback:
             self.default, self.fallback = self.fallback, self.default
             self.unproven = False
@@ -55,13 +57,13 @@ class SystemDisk:
 
 
 def image_version(image: str, default: str) -> str:
-    """The Talos version in an installer image's tag."""
+    """Return the Talos version from an installer image's tag, or ``default``."""
     tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
     return tag if tag.startswith("v") else default
 
 
 def image_schematic(image: str) -> str:
-    """The schematic in a factory installer image, empty for any other image."""
+    """Return the schematic ID of an Image Factory installer, or an empty string for any other image."""
     parts = image.partition("@")[0].split("/")
     name = parts[-1].partition(":")[0]
     return name if len(name) == 64 and len(parts) > 2 else ""

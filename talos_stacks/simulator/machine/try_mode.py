@@ -1,34 +1,33 @@
-"""Configurations that are applied to be tried: taken back by themselves unless one is kept."""
+"""Try mode, in which a configuration is reverted after a timeout unless another one is applied."""
 
 import asyncio
-from typing import TYPE_CHECKING
+from collections.abc import Callable
 
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.settings import Settings
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 
 class TryMode:
-    """The configuration that one session tries. Owns the timer."""
+    """The try mode timer of one boot session."""
 
-    def __init__(self, session: "Session") -> None:
-        """Nothing is tried yet."""
+    def __init__(self, session: BootContext, configure: Callable[[str, Settings], None]) -> None:
+        """``configure`` applies a configuration, given as text and parsed."""
         self._session = session
+        self._configure = configure
         self._timer: asyncio.Task[None] | None = None
 
     def start(self, seconds: float) -> None:
-        """Go back to the present configuration after ``seconds`` simulated seconds."""
+        """Revert to the current configuration after ``seconds`` simulated seconds."""
         self.cancel()
-        self._timer = self._session.spawn(self._take_back(seconds, self._session.text, self._session.settings))
+        self._timer = self._session.spawn(self._revert_after(seconds, self._session.text, self._session.settings))
 
     def cancel(self) -> None:
-        """Keep the configuration that is tried."""
+        """Stop the timer, so that the tried configuration stays in effect."""
         if self._timer:
             self._timer.cancel()
 
-    async def _take_back(self, seconds: float, text: str | None, settings: Settings) -> None:
-        await self._session.machine.world.clock.sleep(seconds)
-        self._session.machine.record("configuration-taken-back")
+    async def _revert_after(self, seconds: float, text: str | None, settings: Settings) -> None:
+        await self._session.clock.sleep(seconds)
+        self._session.record("configuration-taken-back")
         if text is not None:
-            self._session.configure(text, settings)
+            self._configure(text, settings)

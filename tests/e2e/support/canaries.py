@@ -8,9 +8,9 @@ import asyncio
 import sys
 from pathlib import Path
 
+from talos_stacks.simulator.machine.etcd_client import Gateway
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import Pair, client_context
-from talos_stacks.simulator.machine.services.etcd_client import Gateway
 
 
 async def main(what: str, folder: str, address: str) -> None:

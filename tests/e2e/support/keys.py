@@ -13,9 +13,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.simulator.machine.etcd_client import Gateway, text
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import Authority, Pair, client_context
-from talos_stacks.simulator.machine.services.etcd_client import Gateway, text
 
 PASSING = ("minions", "csinodes", "leases/kube-node-lease", "masterleases")
 """What goes with the machine that it names."""

@@ -16,7 +16,7 @@ from components.rollout.hooks import Rollout
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
-from talos_stacks.simulator.machine import status
+from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
 from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, Way

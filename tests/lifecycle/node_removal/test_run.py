@@ -14,9 +14,9 @@ from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.node_removal.run import end, end_name
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh as refreshing
+from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services.etcd import Etcd
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError
 from tests.simulator.machine.lab import Lab, cut_short, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]

@@ -1,4 +1,4 @@
-"""A static pod's command runs on a machine that shares its network and its files' paths with others."""
+"""A static pod's arguments are adapted to a machine that shares its network and file system with others."""
 
 from pathlib import Path
 
@@ -45,7 +45,7 @@ spec:
 """
 
 
-def test_arguments_lead_to_the_machines_own_address_and_files(tmp_path: Path) -> None:
+def test_arguments_use_the_machines_address_and_root(tmp_path: Path) -> None:
     folder = tmp_path / "etc/kubernetes/manifests"
     folder.mkdir(parents=True)
     (folder / "kube-apiserver.yaml").write_text(API_SERVER)

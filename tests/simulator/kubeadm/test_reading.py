@@ -1,4 +1,4 @@
-"""An old cluster is described by the stack file, and by the ClusterConfiguration that it was made with."""
+"""The kubeadm cluster is specified by the stack file and an optional ClusterConfiguration."""
 
 import json
 from dataclasses import replace
@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.description import Description
+from talos_stacks.simulator.kubeadm.description import ClusterSpec
 from talos_stacks.simulator.kubeadm.reading import description, given
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD
@@ -20,37 +20,37 @@ CLUSTER: dict[str, Any] = {
 }
 
 
-def described(configuration: dict[str, Any], **changes: Any) -> Description:
+def read_spec(configuration: dict[str, Any], **changes: Any) -> ClusterSpec:
     return description(StackFile("mine", Path("Pulumi.mine.yaml"), CLUSTER | changes), "v1.35.4", configuration)
 
 
-def cluster_configuration(found: Description) -> dict[str, Any]:
-    _, cluster = found.documents(found.parts[0], "abcdef.0123456789abcdef").split("\n---\n")
-    read: dict[str, Any] = json.loads(cluster)
-    return read
+def cluster_configuration(spec: ClusterSpec) -> dict[str, Any]:
+    _, cluster = spec.documents(spec.parts[0], "abcdef.0123456789abcdef").split("\n---\n")
+    config: dict[str, Any] = json.loads(cluster)
+    return config
 
 
-def test_the_stack_file_is_enough() -> None:
-    found = cluster_configuration(described({}))
-    assert found["controlPlaneEndpoint"] == "10.5.0.5:6443"
-    assert found["networking"] == {
+def test_stack_file_alone_specifies_the_cluster() -> None:
+    config = cluster_configuration(read_spec({}))
+    assert config["controlPlaneEndpoint"] == "10.5.0.5:6443"
+    assert config["networking"] == {
         "podSubnet": "10.1.0.0/16",
         "serviceSubnet": "10.96.0.0/12",
         "dnsDomain": "corp.example",
     }
-    assert found["apiServer"]["certSANs"] == ["localhost", "127.0.0.1"]
+    assert config["apiServer"]["certSANs"] == ["localhost", "127.0.0.1"]
 
 
-def test_a_configuration_that_is_given_counts_as_it_stands_but_for_the_version() -> None:
-    own = {"kubernetesVersion": "v1.33.1", "networking": {"dnsDomain": "cluster.local"}, "clusterName": "old"}
-    found = cluster_configuration(described(own))
-    assert (found["kubernetesVersion"], found["clusterName"]) == ("v1.35.4", "old")
-    assert found["networking"] == {
+def test_cluster_configuration_overrides_everything_but_the_version() -> None:
+    overrides = {"kubernetesVersion": "v1.33.1", "networking": {"dnsDomain": "cluster.local"}, "clusterName": "old"}
+    config = cluster_configuration(read_spec(overrides))
+    assert (config["kubernetesVersion"], config["clusterName"]) == ("v1.35.4", "old")
+    assert config["networking"] == {
         "podSubnet": "10.1.0.0/16",
         "serviceSubnet": "10.96.0.0/12",
         "dnsDomain": "cluster.local",
     }
-    assert "apiServer" not in found, "its API servers are not known as localhost"
+    assert "apiServer" not in config, "localhost is not added to the user's API server SANs"
 
 
 @pytest.mark.parametrize(
@@ -62,30 +62,30 @@ def test_a_configuration_that_is_given_counts_as_it_stands_but_for_the_version()
     ],
 )
 def test_manifest_names_the_etcd_that_the_lab_runs(kubernetes, local, expected):
-    found = replace(described({"etcd": {"local": local}}), kubernetes=kubernetes)
-    assert cluster_configuration(found)["etcd"] == {"local": expected}
+    spec = replace(read_spec({"etcd": {"local": local}}), kubernetes=kubernetes)
+    assert cluster_configuration(spec)["etcd"] == {"local": expected}
 
 
-def test_a_cluster_needs_a_control_plane() -> None:
+def test_cluster_without_control_plane_is_rejected() -> None:
     worker = {"nodes": [{"name": "old-1", "address": "10.5.0.11", "role": "worker"}]}
     with pytest.raises(
-        LabError, match=r"Pulumi.mine.yaml: kubeadm.nodes: a cluster has a machine with the role control"
+        LabError, match=r"Pulumi.mine.yaml: kubeadm.nodes: at least one node must have the role controlplane"
     ):
-        described({}, kubeadm=worker)
+        read_spec({}, kubeadm=worker)
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "message"),
     [
-        ("kind: InitConfiguration", "needs one document of the kind ClusterConfiguration, not 0"),
-        ("kind: ClusterConfiguration\netcd: {external: {endpoints: [a]}}", "etcd.external: Talos joins an etcd only"),
+        ("kind: InitConfiguration", "expected exactly one ClusterConfiguration document, found 0"),
+        ("kind: ClusterConfiguration\netcd: {external: {endpoints: [a]}}", "etcd.external: not supported; Talos can"),
         ("a: [", "while parsing a flow"),
     ],
 )
-def test_a_file_that_is_no_configuration_of_such_a_cluster_is_refused(
-    text: str, why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_invalid_cluster_configuration_file_is_rejected(
+    text: str, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "kubeadm.yaml").write_text(text)
     monkeypatch.setenv("LAB_KUBEADM", str(tmp_path / "kubeadm.yaml"))
-    with pytest.raises(LabError, match=why):
+    with pytest.raises(LabError, match=message):
         given()

@@ -1,4 +1,4 @@
-"""Labs for the tests of simulated machines."""
+"""Fixtures for the tests of simulated machines."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -10,6 +10,6 @@ from tests.simulator.machine.lab import Lab, running
 
 @pytest_asyncio.fixture
 async def lab(tmp_path: Path) -> AsyncIterator[Lab]:
-    """A lab of its own for one test, without etcd."""
+    """A fresh lab without etcd."""
     async for lab in running(tmp_path):
         yield lab

@@ -1,4 +1,4 @@
-"""A few simulated machines in the test's own process, and how a test talks to them."""
+"""An in-process lab of simulated machines, with helpers for calling their APIs."""
 
 import asyncio
 import contextlib
@@ -17,14 +17,14 @@ from google.protobuf.empty_pb2 import Empty
 from grpclib import GRPCError
 from grpclib.client import Channel
 from grpclib.exceptions import StreamTerminatedError
+
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.gen.machine_pb2 import (
     ApplyConfigurationRequest,
     ApplyConfigurationResponse,
     BootstrapRequest,
 )
-
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.machinery import GenerateArgs, KeyPair, client_certificate, generate_configuration, generate_secrets
 from talos_stacks.pulumi_cli.tools import binary
 from talos_stacks.simulator.clock import Clock
@@ -35,19 +35,19 @@ from talos_stacks.simulator.machine.api.dispatch import METHODS
 from talos_stacks.simulator.machine.pki import Pair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
 
-SPEED = 200.0  # simulated seconds in one real one
+SPEED = 200.0  # simulated seconds per real second
 Mode = ApplyConfigurationRequest
 _networks = itertools.count(1)
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) + os.getpid() % 50
 
 
 def etcd() -> Path:
-    """The etcd that tests run: the one in LAB_ETCD, on PATH, or built once."""
+    """Return the etcd binary: from LAB_ETCD, from PATH, or built once."""
     return Path(os.environ["LAB_ETCD"]) if "LAB_ETCD" in os.environ else binary(ETCD)
 
 
-async def until(condition: Callable[[], Any], what: str, within: float = 90.0) -> Any:
-    """Poll until ``condition`` (plain or async) is true; fail after so many seconds."""
+async def until(condition: Callable[[], Any], description: str, within: float = 90.0) -> Any:
+    """Poll a sync or async ``condition`` until it is true, and return its value. Fail after ``within`` real seconds."""
     deadline = time.monotonic() + within
     while True:
         value = condition()
@@ -55,55 +55,55 @@ async def until(condition: Callable[[], Any], what: str, within: float = 90.0) -
             value = await value
         if value:
             return value
-        assert time.monotonic() < deadline, f"{what} did not come true within {within} s"
+        assert time.monotonic() < deadline, f"timed out after {within} s waiting for: {description}"
         await asyncio.sleep(0.02)
 
 
-async def cut_short(work: Coroutine[Any, Any, object], reached: Callable[[], object], what: str) -> None:
-    """Do some work, and interrupt it as soon as it is that far."""
+async def cut_short(work: Coroutine[Any, Any, object], reached: Callable[[], object], description: str) -> None:
+    """Run ``work`` and cancel it as soon as ``reached`` is true. Fail if it finishes first."""
     task = asyncio.ensure_future(work)
-    await until(lambda: task.done() or reached(), what)
+    await until(lambda: task.done() or reached(), description)
     task.cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await task
     assert task.cancelled()
 
 
-class HeldClock(Clock):
-    """A clock that a test can hold, so that what lasts a moment is still so when the test looks."""
+class PausableClock(Clock):
+    """A clock that a test can pause, to inspect a state that would otherwise last only a moment."""
 
     def __init__(self, speed: float) -> None:
         super().__init__(speed)
-        self._goes = asyncio.Event()
-        self._goes.set()
+        self._resumed = asyncio.Event()
+        self._resumed.set()
 
     async def sleep(self, seconds: float, *, at_least: float = 0.0) -> None:
         await super().sleep(seconds, at_least=at_least)
         if seconds:
-            await self._goes.wait()
+            await self._resumed.wait()
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
-        """Nothing that takes simulated time ends inside."""
-        self._goes.clear()
+        """Keep every simulated delay from ending during the block."""
+        self._resumed.clear()
         try:
             yield
         finally:
-            self._goes.set()
+            self._resumed.set()
 
 
 @cache
 def _service_account() -> KeyPair:
-    """One for all labs: it alone differs between contracts, and takes longer to make than most tests to run."""
+    """Generate one key for all labs. It is the only secret that differs between contracts, and is slow to generate."""
     return generate_secrets("v1.13").k8s_service_account
 
 
 class Lab:
-    """A world with its own addresses on the loopback."""
+    """A simulation with its own range of loopback addresses."""
 
     def __init__(self, directory: Path, speed: float = SPEED, program: Path = Path("no-etcd")) -> None:
         self.network = f"127.{100 + _WORKER}.{next(_networks)}"
-        self.clock = HeldClock(speed)
+        self.clock = PausableClock(speed)
         self.journal = Journal(directory / "journal.jsonl", self.clock)
         self.faults = Faults()
         self.world = MachineWorld(self.clock, self.journal, self.faults, program, directory / "machines")
@@ -111,27 +111,27 @@ class Lab:
             self.world.etcdutl = binary(ETCDUTL)
         self.secrets = replace(generate_secrets("v1.6"), k8s_service_account=_service_account())
         self.vip = f"{self.network}.5"
-        self.kubernetes = "1.35.0"  # every release of Talos that is simulated runs it
+        self.kubernetes = "1.35.0"  # every simulated Talos release supports this version
 
     async def machine(self, name: str, octet: int, **hardware: Any) -> Machine:
-        """A machine with power."""
+        """Create a machine and power it on."""
         raw = {"uuid": f"uuid-{name}", "name": name, "address": f"{self.network}.{octet}", **hardware}
         machine = Machine(Hardware.read(raw), self.world)
         await machine.power_on()
         return machine
 
     async def in_maintenance(self, name: str, octet: int, **hardware: Any) -> Machine:
-        """A machine that waits for its configuration."""
+        """Create a machine and wait until it is in maintenance mode."""
         machine = await self.machine(name, octet, **hardware)
         await until(lambda: machine.session and machine.session.stage == "maintenance", f"{name} in maintenance")
         return machine
 
     def configuration(self, name: str, role: str = "controlplane", *patches: str, vip: bool = False) -> str:
-        """A configuration for this lab's cluster."""
-        own = [f"apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: {name}\nauto: 'off'\n"]
+        """Generate a machine configuration for this lab's cluster."""
+        defaults = [f"apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: {name}\nauto: 'off'\n"]
         if vip and role == "controlplane":
-            shared = f"      dhcp: true\n      vip:\n        ip: {self.vip}\n"
-            own.append(f"machine:\n  network:\n    interfaces:\n    - interface: eth0\n{shared}")
+            vip_config = f"      dhcp: true\n      vip:\n        ip: {self.vip}\n"
+            defaults.append(f"machine:\n  network:\n    interfaces:\n    - interface: eth0\n{vip_config}")
         host = self.vip if vip else f"{self.network}.11"
         args = GenerateArgs(
             "demo",
@@ -140,24 +140,24 @@ class Lab:
             self.secrets,
             talos_version="v1.12",
             kubernetes_version=self.kubernetes,
-            patches=[*own, *patches],
+            patches=[*defaults, *patches],
         )
         return generate_configuration(args)
 
     def credentials(self) -> Credentials:
-        """Those of an os:admin."""
+        """Return os:admin credentials."""
         pair = client_certificate(self.secrets.os)
         return Credentials(*(pem.encode() for pem in (self.secrets.os.crt, pair.crt, pair.key)))
 
     def admin(self, role: str = "os:admin") -> ssl.SSLContext:
-        """TLS of a client with a role."""
+        """Return a client TLS context for a role."""
         pair = client_certificate(self.secrets.os, role)
         key = pair.key.replace("ED25519 PRIVATE KEY", "PRIVATE KEY")
         return client_context(self.secrets.os.crt.encode(), Pair(pair.crt.encode(), key.encode()), h2=True)
 
-    async def call(self, machine: Machine, method: str, request: Any = None, **how: Any) -> Any:
-        """One call with one answer; ``role``, ``metadata`` and ``tls`` say how."""
-        return (await self.stream(machine, method, request, **how))[0]
+    async def call(self, machine: Machine, method: str, request: Any = None, **options: Any) -> Any:
+        """Make a call and return its first response. ``options`` are the keyword arguments of ``stream``."""
+        return (await self.stream(machine, method, request, **options))[0]
 
     async def stream(
         self,
@@ -169,7 +169,7 @@ class Lab:
         metadata: Sequence[tuple[str, str]] = (),
         tls: ssl.SSLContext | None = None,
     ) -> list[Any]:
-        """One call with every answer."""
+        """Make a call and return all of its responses."""
         path = next(path for path in METHODS if path.endswith((f"/{method}", f".{method}")))
         handler = METHODS[path]
         address = machine.session.address if machine.session else machine.hardware.address
@@ -181,27 +181,27 @@ class Lab:
                 await stream.send_message(
                     request or (Empty() if handler.request_type is Empty else handler.request_type()), end=True
                 )
-                return [answer async for answer in stream]
+                return [response async for response in stream]
         finally:
             channel.close()
 
     async def answers(self, machine: Machine) -> bool:
-        """Whether the machine API answers a client with a certificate."""
+        """Return whether the Talos API responds to an authenticated client."""
         try:
             return bool((await self.call(machine, "Version")).messages)
         except (OSError, StreamTerminatedError):
             return False
 
-    async def apply(self, machine: Machine, text: str, mode: Any = Mode.AUTO, **how: Any) -> Any:
-        """Send a configuration; without TLS of a client to a machine in maintenance mode."""
-        request = ApplyConfigurationRequest(data=text.encode(), mode=mode, dry_run=how.pop("dry_run", False))
+    async def apply(self, machine: Machine, text: str, mode: Any = Mode.AUTO, **options: Any) -> Any:
+        """Apply a configuration, without a client certificate if the machine is in maintenance mode."""
+        request = ApplyConfigurationRequest(data=text.encode(), mode=mode, dry_run=options.pop("dry_run", False))
         if machine.session and not machine.session.configured:
-            how.setdefault("tls", insecure())
-        answer: ApplyConfigurationResponse = await self.call(machine, "ApplyConfiguration", request, **how)
-        return answer.messages[0]
+            options.setdefault("tls", insecure())
+        response: ApplyConfigurationResponse = await self.call(machine, "ApplyConfiguration", request, **options)
+        return response.messages[0]
 
     async def bootstrap(self, machine: Machine) -> None:
-        """Bootstrap as soon as it is possible."""
+        """Retry the Bootstrap call until it succeeds."""
 
         async def accepted() -> bool:
             try:
@@ -213,25 +213,25 @@ class Lab:
         await until(accepted, "bootstrap")
 
     def named(self, name: str) -> Machine:
-        """A machine by its name."""
+        """Return a machine by name."""
         machine = self.world.find(name)
         assert machine, f"there is no machine {name}"
         return machine
 
     def events(self, event: str, machine: str | None = None) -> list[dict[str, Any]]:
-        """What the journal has of one kind."""
+        """Return the journal entries of one event, optionally for one machine."""
         return self.journal.events(event, machine)
 
 
 def at_rest(machine: Machine) -> bool:
-    """Whether it is through with its boot."""
+    """Return whether the machine has finished booting."""
     session = machine.session
     etcd = session.etcd if session else None
     return session is not None and session.stage in {"running", "maintenance"} and (etcd is None or etcd.healthy)
 
 
 def insecure() -> ssl.SSLContext:
-    """TLS that asks for nothing and shows nothing."""
+    """Return a TLS context that verifies nothing and has no client certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(["h2"])
@@ -239,7 +239,7 @@ def insecure() -> ssl.SSLContext:
 
 
 async def running(directory: Path, program: Path | None = None) -> AsyncIterator[Lab]:
-    """A lab that ends with its test."""
+    """Yield a lab, then stop it and assert that no simulator task crashed."""
     lab = Lab(directory, program=program or Path("no-etcd"))
     try:
         yield lab
@@ -250,7 +250,7 @@ async def running(directory: Path, program: Path | None = None) -> AsyncIterator
 
 
 async def bring_up(lab: Lab) -> None:
-    """Three control planes and a worker, from nothing to a cluster."""
+    """Bring up a cluster of three control plane nodes and one worker."""
     for name, octet in {"cp1": 11, "cp2": 12, "cp3": 13, "w1": 21}.items():
         machine = await lab.in_maintenance(name, octet)
         role = "worker" if name == "w1" else "controlplane"
@@ -259,4 +259,4 @@ async def bring_up(lab: Lab) -> None:
     await until(lambda: len(lab.events("etcd-voting")) == 2, "three voting members")
     await until(lambda: len(lab.events("kubelet-joined")) == 4, "four nodes")
     await until(lambda: len(lab.events("apiserver-up")) == 3, "three API servers")
-    await until(lambda: lab.events("vip-taken"), "the shared address is held")
+    await until(lambda: lab.events("vip-taken"), "a VIP holder")

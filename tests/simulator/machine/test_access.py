@@ -1,4 +1,4 @@
-"""What a machine lets an operator do whose identity has one role and a short life."""
+"""Access control for short-lived client certificates with a single role."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -18,27 +18,27 @@ def client(lab: Lab, machine: Machine, role: str, now: datetime | None = None) -
     return Client(machine.hardware.address, credentials)
 
 
-async def test_a_reader_may_ask_and_not_reboot(lab: Lab) -> None:
+async def test_reader_can_read_version_but_not_reboot(lab: Lab) -> None:
     async with client(lab, await up(lab, "a", 11), "os:reader") as reader:
         assert (await reader.version()).tag.startswith("v1.")
-        with pytest.raises(TalosError) as refused:
+        with pytest.raises(TalosError) as error:
             await reader.reboot()
-        assert refused.value.code is Code.PERMISSION_DENIED
+        assert error.value.code is Code.PERMISSION_DENIED
 
 
-async def test_an_operator_may_reboot_and_not_read_files(lab: Lab) -> None:
+async def test_operator_can_reboot_but_not_read_files(lab: Lab) -> None:
     async with client(lab, await up(lab, "a", 11), "os:operator") as operator:
-        with pytest.raises(TalosError) as refused:
+        with pytest.raises(TalosError) as error:
             await operator.read("/etc/os-release")
-        assert refused.value.code is Code.PERMISSION_DENIED
+        assert error.value.code is Code.PERMISSION_DENIED
         assert await operator.reboot()
 
 
-async def test_an_identity_that_has_ended_is_refused(lab: Lab) -> None:
+async def test_expired_certificate_is_rejected(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
-    async with client(lab, machine, "os:admin", datetime.now(UTC) - timedelta(hours=9)) as ended:
-        with pytest.raises(TalosError) as refused:
-            await ended.version()
-    assert refused.value.code in {Code.UNAVAILABLE, Code.UNAUTHENTICATED}
+    async with client(lab, machine, "os:admin", datetime.now(UTC) - timedelta(hours=9)) as expired:
+        with pytest.raises(TalosError) as error:
+            await expired.version()
+    assert error.value.code in {Code.UNAVAILABLE, Code.UNAUTHENTICATED}
     async with client(lab, machine, "os:admin") as valid:
         assert await valid.version()

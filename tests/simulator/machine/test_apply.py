@@ -1,4 +1,4 @@
-"""Configurations for a machine that runs: modes, reboots, refusals."""
+"""ApplyConfiguration on a running machine: modes, reboots and rejections."""
 
 import asyncio
 import json
@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 from grpclib import GRPCError, Status
+
 from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest, UpgradeRequest
-
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.configuration import check, needs_reboot
 from tests.simulator.machine.lab import Lab, Mode, until
@@ -43,7 +43,7 @@ provisioning:
         ("machine:\n  features:\n    diskQuotaSupport: false\n", (".machine.features.diskQuotaSupport",)),
     ],
 )
-def test_only_what_talos_cannot_change_while_it_runs_needs_a_reboot(
+def test_only_fields_that_talos_cannot_apply_live_need_a_reboot(
     tmp_path: Path, patch: str, paths: tuple[str, ...]
 ) -> None:
     lab = Lab(tmp_path)
@@ -53,41 +53,41 @@ def test_only_what_talos_cannot_change_while_it_runs_needs_a_reboot(
     assert needs_reboot(before, before) == ()
 
 
-def test_another_machine_type_needs_a_reboot(tmp_path: Path) -> None:
+def test_changing_machine_type_needs_a_reboot(tmp_path: Path) -> None:
     lab = Lab(tmp_path)
     before, after = (check(lab.configuration("a", role))[0] for role in ("controlplane", "worker"))
     assert ".machine.type" in needs_reboot(before, after)
 
 
-async def rebooted(lab: Lab, machine: Machine) -> None:
+async def wait_for_reboot(lab: Lab, machine: Machine) -> None:
     boots = len(lab.events("boot"))
     await until(lambda: len(lab.events("boot")) > boots and machine.session and machine.session.cri, "a reboot")
 
 
-async def test_auto_changes_at_once_what_it_can(lab: Lab) -> None:
+async def test_auto_mode_applies_live_change_without_reboot(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     session = machine.session
-    answer = await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL))
-    assert (answer.mode, answer.mode_details) == (Mode.NO_REBOOT, "Applied configuration without a reboot")
+    response = await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL))
+    assert (response.mode, response.mode_details) == (Mode.NO_REBOOT, "Applied configuration without a reboot")
     assert machine.session is session
     assert "somaxconn" in str(machine.disk.configuration)
 
 
-async def test_auto_reboots_for_the_rest_and_takes_nothing_meanwhile(lab: Lab) -> None:
+async def test_auto_mode_reboots_and_rejects_configs_meanwhile(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     with lab.clock.held():
-        answer = await lab.apply(machine, lab.configuration("a", "controlplane", FILE))
-        assert answer.mode == Mode.REBOOT
-        assert "+    files:" in answer.mode_details
+        response = await lab.apply(machine, lab.configuration("a", "controlplane", FILE))
+        assert response.mode == Mode.REBOOT
+        assert "+    files:" in response.mode_details
         with pytest.raises(GRPCError, match="node is rebooting") as error:
             await lab.apply(machine, lab.configuration("a"))
     assert error.value.status is Status.FAILED_PRECONDITION
-    await rebooted(lab, machine)
+    await wait_for_reboot(lab, machine)
     assert "/var/lib/x" in str(machine.session and machine.session.text)
 
 
 @pytest.mark.parametrize("mode", [Mode.NO_REBOOT, Mode.TRY])
-async def test_a_mode_without_a_reboot_refuses_what_needs_one(lab: Lab, mode: int) -> None:
+async def test_no_reboot_and_try_modes_reject_change_needing_reboot(lab: Lab, mode: int) -> None:
     machine = await up(lab, "a", 11)
     with pytest.raises(GRPCError, match="can't be applied in immediate mode") as error:
         await lab.apply(machine, lab.configuration("a", "controlplane", FILE), mode)
@@ -95,19 +95,19 @@ async def test_a_mode_without_a_reboot_refuses_what_needs_one(lab: Lab, mode: in
     assert "hello" in str(error.value.message), "Talos quotes the change, secrets included"
 
 
-async def test_a_staged_configuration_is_taken_at_the_next_boot_even_after_a_power_cut(lab: Lab) -> None:
+async def test_staged_config_applies_after_power_loss(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     before = machine.session and machine.session.text
-    answer = await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL), Mode.STAGED)
-    assert answer.mode_details == "Staged configuration to be applied after the next reboot"
+    response = await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL), Mode.STAGED)
+    assert response.mode_details == "Staged configuration to be applied after the next reboot"
     assert machine.session and machine.session.text == before
     await machine.power_off()
     await machine.power_on()
-    await until(lambda: machine.session and machine.session.cri, "it runs again")
+    await until(lambda: machine.session and machine.session.cri, "the next boot")
     assert "somaxconn" in str(machine.session.text)
 
 
-async def test_a_tried_configuration_is_taken_back_and_never_on_the_disk(lab: Lab) -> None:
+async def test_try_mode_config_is_reverted_and_never_persisted(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     request = ApplyConfigurationRequest(data=lab.configuration("a", "controlplane", SYSCTL).encode(), mode=Mode.TRY)
     request.try_mode_timeout.FromSeconds(100)
@@ -115,28 +115,30 @@ async def test_a_tried_configuration_is_taken_back_and_never_on_the_disk(lab: La
         await lab.call(machine, "ApplyConfiguration", request)
         assert machine.session and "somaxconn" in str(machine.session.text)
         assert "somaxconn" not in str(machine.disk.configuration)
-    await until(lambda: lab.events("configuration-taken-back"), "taken back")
+    await until(lambda: lab.events("configuration-taken-back"), "the revert")
     assert "somaxconn" not in str(machine.session.text)
 
 
-async def test_a_change_that_comes_during_the_installation_is_installed(lab: Lab) -> None:
+async def test_config_applied_during_installation_is_installed(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
     with lab.clock.held():
         await lab.apply(machine, lab.configuration("a"))
-        await until(lambda: lab.events("install") and machine.session and machine.session.api_port.relay, "it installs")
-        await until(lambda: lab.answers(machine), "its API during the installation")
+        await until(
+            lambda: lab.events("install") and machine.session and machine.session.api_port.relay, "the installation"
+        )
+        await until(lambda: lab.answers(machine), "the API during the installation")
         await lab.apply(machine, lab.configuration("a", "controlplane", FILE))
-    await until(lambda: machine.session and machine.session.cri, "it runs")
+    await until(lambda: machine.session and machine.session.cri, "the boot")
     assert "/var/lib/x" in str(machine.session and machine.session.text)
 
 
-async def test_documents_without_the_main_one_are_refused(lab: Lab) -> None:
+async def test_config_without_v1alpha1_document_is_rejected(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     with pytest.raises(GRPCError, match="doesn't contain v1alpha1 config"):
         await lab.apply(machine, VOLUME)
 
 
-async def test_a_full_disk_takes_no_configuration_and_no_installation(lab: Lab) -> None:
+async def test_full_disk_fails_apply_and_installation(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     lab.faults.set("a", "full-disk")
     with pytest.raises(GRPCError, match="no space left on device"):
@@ -148,12 +150,12 @@ async def test_a_full_disk_takes_no_configuration_and_no_installation(lab: Lab) 
     await until(lambda: len(lab.events("maintenance", "b")) == 2, "maintenance again")
 
 
-async def test_another_name_in_the_certificate_is_there_without_a_reboot(lab: Lab) -> None:
+async def test_new_cert_san_takes_effect_without_reboot(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     extra = f"{lab.network}.77"
     await lab.apply(machine, lab.configuration("a", "controlplane", f"machine:\n  certSANs: ['{extra}']\n"))
 
-    async def named() -> bool:
+    async def certificate_has_name() -> bool:
 
         context = lab.admin()
         try:
@@ -165,14 +167,14 @@ async def test_another_name_in_the_certificate_is_there_without_a_reboot(lab: La
         writer.close()
         return True
 
-    await until(named, "a certificate with the new name")
+    await until(certificate_has_name, "a certificate with the new name")
 
 
 async def of_version(lab: Lab, version: str, role: str = "controlplane") -> Machine:
     return await up(lab, "a", 11, role, platform="nocloud", talos_version=version)
 
 
-async def test_from_1_14_on_nothing_reboots_by_itself(lab: Lab) -> None:
+async def test_apply_never_reboots_since_1_14(lab: Lab) -> None:
     machine = await of_version(lab, "v1.14.1")
     session, changed = machine.session, lab.configuration("a", "controlplane", FILE)
     for mode in (Mode.AUTO, Mode.NO_REBOOT):
@@ -184,7 +186,7 @@ async def test_from_1_14_on_nothing_reboots_by_itself(lab: Lab) -> None:
     assert machine.session is session and session and "/var/lib/x" in str(session.text)
 
 
-async def test_a_dry_run_keeps_what_is_tried(lab: Lab) -> None:
+async def test_dry_run_cancels_try_mode_revert(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     with lab.clock.held():
         await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL), Mode.TRY)
@@ -203,7 +205,7 @@ async def test_a_dry_run_keeps_what_is_tried(lab: Lab) -> None:
         ("cluster.scheduler", f"registry.k8s.io/kube-scheduler@sha256:{'0' * 64}"),
     ],
 )
-async def test_a_kubernetes_that_this_talos_does_not_run_is_refused(lab: Lab, path: str, image: str) -> None:
+async def test_unsupported_kubernetes_version_is_rejected(lab: Lab, path: str, image: str) -> None:
     machine = await of_version(lab, "v1.12.4")
     section, key = path.split(".")
     patch = f"{section}:\n  {key}:\n    image: {image}\n"
@@ -215,39 +217,39 @@ async def test_a_kubernetes_that_this_talos_does_not_run_is_refused(lab: Lab, pa
 BLACKHOLE = "apiVersion: v1alpha1\nkind: BlackholeRouteConfig\nname: 10.9.0.0/16\n"
 
 
-async def test_a_kind_that_this_talos_does_not_know_is_refused(lab: Lab) -> None:
+async def test_document_kind_unknown_to_the_version_is_rejected(lab: Lab) -> None:
     machine = await of_version(lab, "v1.12.4")
     with pytest.raises(GRPCError, match="BlackholeRouteConfig") as error:
         await lab.apply(machine, lab.configuration("a", "controlplane", BLACKHOLE))
     assert error.value.status is Status.INVALID_ARGUMENT
 
 
-async def test_a_version_that_cannot_read_the_configuration_on_the_disk_does_not_boot(lab: Lab) -> None:
+async def test_downgrade_that_cannot_parse_stored_config_rolls_back(lab: Lab) -> None:
     machine = await of_version(lab, "v1.13.2")
     await lab.apply(machine, lab.configuration("a", "controlplane", BLACKHOLE))
     older = UpgradeRequest(image="ghcr.io/siderolabs/installer:v1.12.4", force=True)
     await lab.call(machine, "MachineService/Upgrade", older)
-    await until(lambda: lab.events("fatal"), "it does not boot")
+    await until(lambda: lab.events("fatal"), "the failed boot")
     assert "cannot be read" in lab.events("fatal")[0]["why"] and "BlackholeRouteConfig" in lab.events("fatal")[0]["why"]
-    await until(lambda: machine.version == "v1.13.2" and machine.session and machine.session.cri, "it turned back")
+    await until(lambda: machine.version == "v1.13.2" and machine.session and machine.session.cri, "the rollback")
 
 
-async def test_another_kubelet_is_gone_for_a_moment_and_then_there(lab: Lab) -> None:
+async def test_new_kubelet_image_restarts_the_kubelet(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
-    await until(lambda: machine.session and machine.session.kubelet.running, "its kubelet")
-    assert (await shown(lab, machine, "Services.v1alpha1.talos.dev", "kubelet"))["healthy"]
+    await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet to start")
+    assert (await resource_spec(lab, machine, "Services.v1alpha1.talos.dev", "kubelet"))["healthy"]
     image = "ghcr.io/siderolabs/kubelet:v1.34.3"
     patch = f"machine:\n  kubelet:\n    image: {image}\n"
     with lab.clock.held():
         await lab.apply(machine, lab.configuration("a", "controlplane", patch))
-        await until(lambda: machine.session and not machine.session.kubelet.running, "it stops")
+        await until(lambda: machine.session and not machine.session.kubelet.running, "the kubelet to stop")
         with pytest.raises(GRPCError, match="doesn't exist"):
-            await shown(lab, machine, "Services.v1alpha1.talos.dev", "kubelet")
-    await until(lambda: machine.session and machine.session.kubelet.running, "its kubelet again")
-    assert (await shown(lab, machine, "KubeletSpecs.kubernetes.talos.dev", "kubelet"))["image"] == image
+            await resource_spec(lab, machine, "Services.v1alpha1.talos.dev", "kubelet")
+    await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet to restart")
+    assert (await resource_spec(lab, machine, "KubeletSpecs.kubernetes.talos.dev", "kubelet"))["image"] == image
 
 
-async def test_another_image_of_the_api_server_is_a_new_version_of_its_resource(lab: Lab) -> None:
+async def test_new_api_server_image_increments_resource_version(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     request = GetRequest(namespace="controlplane", type="APIServerConfigs.kubernetes.talos.dev", id="kube-apiserver")
     versions = []
@@ -258,9 +260,9 @@ async def test_another_image_of_the_api_server_is_a_new_version_of_its_resource(
     assert versions == [1, 1, 2]
 
 
-async def shown(lab: Lab, machine: Machine, kind: str, name: str) -> dict[str, Any]:
-    """A resource as people see it."""
+async def resource_spec(lab: Lab, machine: Machine, kind: str, name: str) -> dict[str, Any]:
+    """Return the YAML spec of a resource."""
     namespace = "k8s" if "kubernetes" in kind else "runtime"
-    answer = await lab.call(machine, "State/Get", GetRequest(namespace=namespace, type=kind, id=name))
-    found: dict[str, Any] = json.loads(answer.resource.spec.yaml_spec)
-    return found
+    response = await lab.call(machine, "State/Get", GetRequest(namespace=namespace, type=kind, id=name))
+    spec: dict[str, Any] = json.loads(response.resource.spec.yaml_spec)
+    return spec

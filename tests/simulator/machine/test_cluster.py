@@ -1,4 +1,4 @@
-"""Three control planes with real etcd: joining, voting, leaving, the shared address, the API server, health."""
+"""Three control plane nodes with a real etcd: membership, the VIP, the API server and health checks."""
 
 import asyncio
 import contextlib
@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 from grpclib import GRPCError, Status
+
 from talos_stacks.clients.talos.gen.cluster_pb2 import HealthCheckRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, EtcdRemoveMemberByIDRequest, ResetRequest
-
 from talos_stacks.machinery.pki import CLIENT
 from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.machine import Machine
@@ -23,9 +23,9 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 CONTROL_PLANES = ["cp1", "cp2", "cp3"]
 
 
-async def members(lab: Lab, asked: str = "cp1", **request: bool) -> dict[str, Any]:
-    answer = await lab.call(lab.named(asked), "EtcdMemberList", EtcdMemberListRequest(**request))
-    return {member.hostname: member for member in answer.messages[0].members}
+async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]:
+    response = await lab.call(lab.named(via), "EtcdMemberList", EtcdMemberListRequest(**request))
+    return {member.hostname: member for member in response.messages[0].members}
 
 
 async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = "system:masters") -> Answer:
@@ -34,7 +34,7 @@ async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = 
     return await ask(host, 6443, client_context(authority.crt, pair), path)
 
 
-def holder(lab: Lab) -> str:
+def vip_holder(lab: Lab) -> str:
     return next((machine.name for machine in lab.world.machines.values() if machine.describe()["vips"]), "")
 
 
@@ -54,17 +54,17 @@ async def healthy_again(lab: Lab, machine: Machine, boots: int) -> None:
     await until(back, f"{machine.name} is back")
 
 
-async def test_every_control_plane_votes_and_says_the_same(cluster: Lab) -> None:
+async def test_all_control_planes_vote_and_agree_on_members(cluster: Lab) -> None:
     for name in CONTROL_PLANES:
-        found = await members(cluster, name)
-        assert sorted(found) == CONTROL_PLANES
-        assert not any(member.is_learner for member in found.values())
+        by_name = await members(cluster, name)
+        assert sorted(by_name) == CONTROL_PLANES
+        assert not any(member.is_learner for member in by_name.values())
     status = (await cluster.call(cluster.named("cp2"), "EtcdStatus")).messages[0].member_status
     assert status.member_id == (await members(cluster))["cp2"].id
     assert status.leader in {member.id for member in (await members(cluster)).values()}
 
 
-async def test_a_second_bootstrap_is_refused_everywhere(cluster: Lab) -> None:
+async def test_second_bootstrap_is_rejected_on_every_node(cluster: Lab) -> None:
     for name in CONTROL_PLANES:
         with pytest.raises(GRPCError, match="etcd data directory is not empty") as error:
             await cluster.call(cluster.named(name), "Bootstrap")
@@ -72,16 +72,16 @@ async def test_a_second_bootstrap_is_refused_everywhere(cluster: Lab) -> None:
     assert len(cluster.events("etcd-bootstrap")) == 1
 
 
-async def test_services_are_as_talosctl_shows_them(cluster: Lab) -> None:
-    answer = await cluster.call(cluster.named("cp1"), "ServiceList")
-    found = {service.id: (service.state, service.health.healthy) for service in answer.messages[0].services}
+async def test_service_list_matches_the_node_role(cluster: Lab) -> None:
+    response = await cluster.call(cluster.named("cp1"), "ServiceList")
+    by_name = {service.id: (service.state, service.health.healthy) for service in response.messages[0].services}
     for name in ("apid", "containerd", "cri", "etcd", "kubelet", "machined", "trustd", "udevd"):
-        assert found[name] == ("Running", True)
+        assert by_name[name] == ("Running", True)
     worker = await cluster.call(cluster.named("w1"), "ServiceList")
     assert not {"etcd", "trustd"} & {service.id for service in worker.messages[0].services}
 
 
-async def test_the_api_server_answers_on_every_control_plane_and_on_the_shared_address(cluster: Lab) -> None:
+async def test_api_server_serves_on_every_control_plane_and_vip(cluster: Lab) -> None:
     for host in (*(cluster.named(name).hardware.address for name in CONTROL_PLANES), cluster.vip):
         assert (await kubernetes(cluster, host, "/readyz")).body == b"ok"
     nodes = (await kubernetes(cluster, cluster.vip, "/api/v1/nodes")).json()["items"]
@@ -89,13 +89,13 @@ async def test_the_api_server_answers_on_every_control_plane_and_on_the_shared_a
     assert ready == dict.fromkeys([*CONTROL_PLANES, "w1"], "True")
 
 
-async def test_the_api_server_refuses_strangers(cluster: Lab) -> None:
+async def test_api_server_rejects_unauthorized_clients(cluster: Lab) -> None:
     assert (await kubernetes(cluster, cluster.vip, "/readyz", None)).status == 401
     assert (await kubernetes(cluster, cluster.vip, "/api/v1/nodes", "nobodies")).status == 403
     assert (await kubernetes(cluster, cluster.vip, "/api/v1/secrets")).status == 404
 
 
-async def test_the_kubeconfig_is_a_packed_file_for_the_endpoint(cluster: Lab) -> None:
+async def test_kubeconfig_is_an_archive_for_the_cluster_endpoint(cluster: Lab) -> None:
     data = b"".join(chunk.bytes for chunk in await cluster.stream(cluster.named("cp2"), "Kubeconfig"))
     tar = gzip.decompress(data)
     header, file = tarfile.TarInfo.frombuf(tar[:512], "utf-8", "strict"), tar[512:]
@@ -105,16 +105,16 @@ async def test_the_kubeconfig_is_a_packed_file_for_the_endpoint(cluster: Lab) ->
         await cluster.stream(cluster.named("w1"), "Kubeconfig")
 
 
-async def test_the_health_check_passes_step_by_step(cluster: Lab) -> None:
+async def test_health_check_streams_each_passing_step(cluster: Lab) -> None:
     request = HealthCheckRequest()
     request.wait_timeout.FromSeconds(60)
-    said = [message.message for message in await cluster.stream(cluster.named("cp1"), "HealthCheck", request)]
-    assert said[0].startswith("discovered nodes: [")
-    assert said[2] == "waiting for etcd to be healthy: OK"
-    assert said[-1] == "waiting for all k8s nodes to report schedulable: OK"
+    progress = [message.message for message in await cluster.stream(cluster.named("cp1"), "HealthCheck", request)]
+    assert progress[0].startswith("discovered nodes: [")
+    assert progress[2] == "waiting for etcd to be healthy: OK"
+    assert progress[-1] == "waiting for all k8s nodes to report schedulable: OK"
 
 
-async def test_the_health_check_says_what_is_missing_and_gives_up(cluster: Lab) -> None:
+async def test_health_check_times_out_on_unreachable_node(cluster: Lab) -> None:
     cluster.faults.set("w1", "refuse")
     request = HealthCheckRequest()
     request.wait_timeout.FromMilliseconds(500)
@@ -124,85 +124,85 @@ async def test_the_health_check_says_what_is_missing_and_gives_up(cluster: Lab) 
     cluster.faults.clear("w1")
 
 
-async def test_a_snapshot_is_a_database(cluster: Lab) -> None:
+async def test_etcd_snapshot_is_a_bbolt_database(cluster: Lab) -> None:
     data = b"".join(chunk.bytes for chunk in await cluster.stream(cluster.named("cp1"), "EtcdSnapshot"))
     assert len(data) > 16384
     assert data[16:20] == bytes.fromhex("edda0ced")  # bbolt's magic number, little endian
 
 
-async def test_the_leader_can_hand_over(cluster: Lab) -> None:
-    async def hands_over(*, leads: bool) -> tuple[str, str]:
-        """Ask one that leads, or one that does not; return who that was, and its heir."""
+async def test_only_the_leader_forfeits_leadership(cluster: Lab) -> None:
+    async def forfeit(*, leads: bool) -> tuple[str, str]:
+        """Ask the leader or a follower to forfeit. Return that node and the new leader from its response."""
         status = (await cluster.call(cluster.named("cp1"), "EtcdStatus")).messages[0].member_status
         names = {member.id: name for name, member in (await members(cluster)).items()}
-        name = next(each for number, each in names.items() if (number == status.leader) is leads)
+        name = next(name for member_id, name in names.items() if (member_id == status.leader) is leads)
         return name, (await cluster.call(cluster.named(name), "EtcdForfeitLeadership")).messages[0].member
 
-    async def heir() -> bool:
-        leader, heir = await hands_over(leads=True)
-        return heir in CONTROL_PLANES and heir != leader
+    async def leader_names_successor() -> bool:
+        leader, successor = await forfeit(leads=True)
+        return successor in CONTROL_PLANES and successor != leader
 
-    async def nobody() -> bool:
-        return (await hands_over(leads=False))[1] == ""
+    async def follower_names_none() -> bool:
+        return (await forfeit(leads=False))[1] == ""
 
-    # etcd may choose another leader between two questions.
-    await until(heir, "another leader")
-    await until(nobody, "one that does not lead to have no heir")
+    # etcd may elect another leader between two calls.
+    await until(leader_names_successor, "a new leader")
+    await until(follower_names_none, "an empty response from a follower")
 
 
-async def test_behind_a_load_balancer_no_call_fails_while_control_planes_reboot(cluster: Lab) -> None:
-    """As Talos ends the API server: it takes no new connection, and answers what it was asked."""
+async def test_load_balanced_requests_succeed_during_rolling_reboot(cluster: Lab) -> None:
+    """Talos stops the API server gracefully: it accepts no new connections and finishes in-flight requests."""
     authority = Authority(cluster.secrets.k8s.crt.encode(), cluster.secrets.k8s.key.encode())
     context = client_context(authority.crt, authority.issue("tester", [CLIENT], organization="system:masters"))
-    context.check_hostname = False  # the load balancer is no part of this cluster's configuration
+    context.check_hostname = False  # the load balancer's address is not in this cluster's certificates
     balancer = LoadBalancer([cluster.named(name).hardware.address for name in CONTROL_PLANES])
-    front, answers, over = f"{cluster.network}.6", list[str](), asyncio.Event()
+    front, results, done = f"{cluster.network}.6", list[str](), asyncio.Event()
     await balancer.listen(front, 6443)
 
-    async def ask_on() -> None:
-        while not over.is_set():
+    async def probe_until_done() -> None:
+        while not done.is_set():
             try:
-                answers.append((await ask(front, 6443, context, "/readyz")).body.decode())
+                results.append((await ask(front, 6443, context, "/readyz")).body.decode())
             except (OSError, TimeoutError) as error:
-                answers.append(repr(error))
+                results.append(repr(error))
 
     async with asyncio.TaskGroup() as callers:
         for _ in range(4):
-            callers.create_task(ask_on())
+            callers.create_task(probe_until_done())
         for name in CONTROL_PLANES:
             machine, boots = cluster.named(name), len(cluster.events("boot", name))
             await cluster.call(machine, "Reboot")
             await healthy_again(cluster, machine, boots)
-        over.set()
+        done.set()
     balancer.close()
-    assert set(answers) == {"ok"}
+    assert set(results) == {"ok"}
 
 
-async def test_the_shared_address_moves_when_its_holder_reboots_and_nothing_breaks(cluster: Lab) -> None:
-    first = holder(cluster)
+async def test_vip_fails_over_when_its_holder_reboots(cluster: Lab) -> None:
+    first = vip_holder(cluster)
     machine, boots = cluster.named(first), len(cluster.events("boot", first))
-    answer = await cluster.apply(machine, cluster.configuration(first, "controlplane", FILE, vip=True))
-    assert "with a reboot" in answer.mode_details
-    await until(lambda: holder(cluster) not in ("", first), "another holder")
+    response = await cluster.apply(machine, cluster.configuration(first, "controlplane", FILE, vip=True))
+    assert "with a reboot" in response.mode_details
+    await until(lambda: vip_holder(cluster) not in ("", first), "another holder")
 
-    async def answers() -> bool:
+    async def api_responds() -> bool:
         with contextlib.suppress(OSError, TimeoutError):
             return (await kubernetes(cluster, cluster.vip, "/readyz")).status == 200
         return False
 
-    await until(answers, "the API server on the shared address")
+    await until(api_responds, "the API server on the VIP")
     await healthy_again(cluster, machine, boots)
     assert sorted(await members(cluster)) == CONTROL_PLANES
     assert cluster.journal.violations() == []
 
 
-async def test_a_removed_member_is_gone_and_one_that_is_not_there_is_not_found(cluster: Lab) -> None:
+async def test_removing_unknown_member_is_not_found(cluster: Lab) -> None:
     with pytest.raises(GRPCError) as error:
         await cluster.call(cluster.named("cp1"), "EtcdRemoveMemberByID", EtcdRemoveMemberByIDRequest(member_id=42))
     assert error.value.status is Status.NOT_FOUND
 
 
-async def test_a_control_plane_that_is_reset_leaves_etcd_and_can_join_again(cluster: Lab) -> None:
+async def test_reset_control_plane_leaves_etcd_and_rejoins(cluster: Lab) -> None:
     machine = cluster.named("cp3")
     await cluster.call(machine, "Reset", ResetRequest(graceful=True, reboot=True))
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
@@ -215,7 +215,7 @@ async def test_a_control_plane_that_is_reset_leaves_etcd_and_can_join_again(clus
     assert cluster.journal.violations() == []
 
 
-async def test_a_power_cut_of_a_majority_is_a_violation_and_the_cluster_comes_back(cluster: Lab) -> None:
+async def test_losing_quorum_is_a_violation_and_cluster_recovers(cluster: Lab) -> None:
     boots = {name: len(cluster.events("boot", name)) for name in CONTROL_PLANES}
     for name in ("cp1", "cp2"):
         await cluster.named(name).power_off()

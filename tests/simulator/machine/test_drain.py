@@ -1,8 +1,8 @@
-"""What Talos does with its own Node before it goes down and when it is back."""
+"""Talos cordons its Node before a legacy upgrade and uncordons it after the boot."""
 
 import pytest
-from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
 
+from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab, until
@@ -12,45 +12,45 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
 
 async def unschedulable(cluster: Lab, name: str) -> bool:
-    """Whether a Node is cordoned."""
+    """Return whether a Node is cordoned."""
     session = cluster.named("cp1").session
     assert session and isinstance(session.kubeapi, KubeApi)
     node = await session.kubeapi.nodes.one(name)
     return bool(node and node["spec"].get("unschedulable"))
 
 
-async def upgraded(cluster: Lab, machine: Machine, image: str, version: str) -> None:
-    """Upgrade by the older call until the Node is back."""
+async def upgrade(cluster: Lab, machine: Machine, image: str, version: str) -> None:
+    """Upgrade with the legacy RPC and wait for the Node to rejoin."""
     await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=image))
     await until(lambda: machine.version == version and machine.session and machine.session.kubelet.joined, "upgraded")
 
 
-async def test_a_cordon_of_talos_is_gone_after_the_boot(cluster: Lab) -> None:
+async def test_talos_uncordons_its_own_cordon_after_boot(cluster: Lab) -> None:
     machine = cluster.named("w1")
-    await upgraded(cluster, machine, NEXT, "v1.14.1")
+    await upgrade(cluster, machine, NEXT, "v1.14.1")
     assert cluster.events("cordoned", "w1")
-    await until(lambda: cluster.events("uncordoned", "w1"), "it uncordons itself")
+    await until(lambda: cluster.events("uncordoned", "w1"), "the uncordon")
     assert not await unschedulable(cluster, "w1")
 
 
-async def test_a_cordon_of_somebody_else_survives_the_boot(cluster: Lab) -> None:
+async def test_foreign_cordon_survives_the_boot(cluster: Lab) -> None:
     session = cluster.named("cp1").session
     assert session and isinstance(session.kubeapi, KubeApi)
     await session.kubeapi.nodes.patch("w1", {"spec": {"unschedulable": True}})
-    await upgraded(cluster, cluster.named("w1"), NEXT.replace("14.1", "14.2"), "v1.14.2")
-    await until(lambda: len(cluster.events("proven", "w1")) == 2, "it is ready")
+    await upgrade(cluster, cluster.named("w1"), NEXT.replace("14.1", "14.2"), "v1.14.2")
+    await until(lambda: len(cluster.events("proven", "w1")) == 2, "the node to be ready")
     assert await unschedulable(cluster, "w1")
     assert len(cluster.events("uncordoned", "w1")) == 1
 
 
-async def test_without_a_kubernetes_api_an_upgrade_ends_in_the_old_version(cluster: Lab) -> None:
+async def test_upgrade_without_kubernetes_api_keeps_old_version(cluster: Lab) -> None:
     machine, boots = cluster.named("w1"), len(cluster.events("boot", "w1"))
     for name in ("cp1", "cp2", "cp3"):
         session = cluster.named(name).session
         assert session and isinstance(session.kubeapi, KubeApi)
         session.kubeapi.close()
-    answer = await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=NEXT))
-    assert answer.messages[0].ack
-    await until(lambda: len(cluster.events("boot", "w1")) > boots, "it reboots")
+    response = await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=NEXT))
+    assert response.messages[0].ack
+    await until(lambda: len(cluster.events("boot", "w1")) > boots, "the reboot")
     assert cluster.events("fatal", "w1")[-1]["why"] == "the node was not cordoned within a minute"
     assert machine.version == "v1.14.2"

@@ -1,4 +1,4 @@
-"""The pods that Talos's own drain evicts, against a small Kubernetes API."""
+"""The pods that Talos's own drain evicts, tested against a fake Kubernetes API."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -12,19 +12,19 @@ from tests.clients.kubernetes.server import Api, pod
 
 
 async def drain_node(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Drain the Node `a`, and return the pods that the journal names as left."""
-    left: list[str] = []
-    machine = SimpleNamespace(world=SimpleNamespace(clock=Clock(1e9)), record=lambda _, pods: left.extend(pods))
+    """Drain the Node `a`, and return the pods that the journal reports as remaining."""
+    remaining: list[str] = []
+    session = SimpleNamespace(hostname="a", clock=Clock(1e9), record=lambda _, pods: remaining.extend(pods))
     async with api.client() as client:
 
-        async def ask(_: Any, path: str, method: str = "GET", body: object = None, headers: Any = None) -> Answer:
+        async def request(_: Any, path: str, method: str = "GET", body: object = None, headers: Any = None) -> Answer:
             response = await client._http.request(method, path, json=body, headers=headers)
             return Answer(response.status_code, response.content)
 
-        monkeypatch.setattr(drain, "_ask", ask)
+        monkeypatch.setattr(drain, "_request", request)
         monkeypatch.setattr(drain, "_POLL", 0)
-        await drain.drain(SimpleNamespace(hostname="a", machine=machine))
-    return left
+        await drain.drain(session)
+    return remaining
 
 
 @pytest.mark.parametrize("name", ["operator", "successor"])
@@ -36,10 +36,10 @@ async def test_pods_are_listed_once(monkeypatch: pytest.MonkeyPatch, name: str) 
     assert (api.evicted, api.pods) == (["operator"], [*staying, replacement])
 
 
-@pytest.mark.parametrize(("refusals", "left"), [([429, 429], []), ([403], ["web"]), ([429] * 60, ["web"])])
-async def test_only_a_budget_is_waited_for_and_for_five_minutes(
-    monkeypatch: pytest.MonkeyPatch, refusals: list[int], left: list[str]
+@pytest.mark.parametrize(("refusals", "remaining"), [([429, 429], []), ([403], ["web"]), ([429] * 60, ["web"])])
+async def test_only_budget_rejections_are_retried_for_five_minutes(
+    monkeypatch: pytest.MonkeyPatch, refusals: list[int], remaining: list[str]
 ) -> None:
     api = Api(pods=[pod("web", "a")], refusals=list(refusals))
-    assert await drain_node(api, monkeypatch) == left
-    assert api.evicted == ([] if left else ["web"])
+    assert await drain_node(api, monkeypatch) == remaining
+    assert api.evicted == ([] if remaining else ["web"])

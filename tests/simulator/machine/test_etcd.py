@@ -1,9 +1,10 @@
-"""Day two of etcd: members that leave and come back, alarms, defragmentation, and a restore from a snapshot."""
+"""Day-2 etcd operations: leaving and rejoining, alarms, defragmentation and restoring a snapshot."""
 
 from collections.abc import Mapping
 
 import pytest
 from grpclib import GRPCError, Status
+
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.clients.talos.gen.machine_pb2 import (
     BootstrapRequest,
@@ -12,8 +13,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     ResetRequest,
     UpgradeRequest,
 )
-
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError
+from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_cluster import CONTROL_PLANES, healthy_again, members
@@ -22,7 +22,7 @@ from tests.simulator.machine.test_reset import labels
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
 
-async def test_a_member_can_be_defragmented_and_has_no_alarms(cluster: Lab) -> None:
+async def test_defragment_and_alarms_work_on_control_planes_only(cluster: Lab) -> None:
     machine = cluster.named("cp1")
     assert (await cluster.call(machine, "EtcdDefragment")).messages
     assert not (await cluster.call(machine, "EtcdAlarmList")).messages[0].member_alarms
@@ -32,7 +32,7 @@ async def test_a_member_can_be_defragmented_and_has_no_alarms(cluster: Lab) -> N
     assert error.value.status is Status.UNIMPLEMENTED
 
 
-async def test_a_member_that_left_stays_away_until_it_boots_and_then_joins_again(cluster: Lab) -> None:
+async def test_member_that_left_rejoins_after_reboot(cluster: Lab) -> None:
     machine = cluster.named("cp3")
     await cluster.call(machine, "EtcdLeaveCluster")
     assert sorted(await members(cluster)) == ["cp1", "cp2"]
@@ -41,76 +41,76 @@ async def test_a_member_that_left_stays_away_until_it_boots_and_then_joins_again
     boots = len(cluster.events("boot", "cp3"))
     await cluster.call(machine, "Reboot")
     await healthy_again(cluster, machine, boots)
-    await until(lambda: len(cluster.events("etcd-voting", "cp3")) == 2, "it votes")
+    await until(lambda: len(cluster.events("etcd-voting", "cp3")) == 2, "the promotion")
     assert sorted(await members(cluster)) == CONTROL_PLANES
     assert cluster.journal.violations() == []
 
 
-async def test_data_that_is_lost_is_a_member_that_joins_anew(cluster: Lab) -> None:
+async def test_member_that_lost_its_data_rejoins_with_new_id(cluster: Lab) -> None:
     machine, votes = cluster.named("cp2"), len(cluster.events("etcd-voting", "cp2"))
     before = (await members(cluster))["cp2"].id
     cluster.faults.set("cp2", "etcd-lost")
     boots = len(cluster.events("boot", "cp2"))
     await cluster.call(machine, "Reboot")
-    await until(lambda: len(cluster.events("boot", "cp2")) > boots, "it boots")
+    await until(lambda: len(cluster.events("boot", "cp2")) > boots, "the boot")
     cluster.faults.clear("cp2")
-    await until(lambda: len(cluster.events("etcd-voting", "cp2")) > votes, "it votes again")
+    await until(lambda: len(cluster.events("etcd-voting", "cp2")) > votes, "the promotion")
     await healthy_again(cluster, machine, boots)
     assert (await members(cluster))["cp2"].id != before
 
 
-async def test_a_new_member_that_ends_before_it_has_data_joins_the_same_cluster(
+async def test_learner_that_crashes_before_writing_data_still_joins(
     cluster: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     start, started = EtcdProcess.start, list[str]()
 
-    async def ends_at_once(process: EtcdProcess, name: str, address: str, initial: Mapping[str, str]) -> None:
+    async def crash_on_first_start(process: EtcdProcess, name: str, address: str, initial: Mapping[str, str]) -> None:
         started.append(name)
         await start(process, name, address, initial if len(started) > 1 else {"no-such-argument": ""})
 
     machine, votes = cluster.named("cp2"), len(cluster.events("etcd-voting", "cp2"))
     await cluster.call(machine, "EtcdLeaveCluster")
-    monkeypatch.setattr(EtcdProcess, "start", ends_at_once)
+    monkeypatch.setattr(EtcdProcess, "start", crash_on_first_start)
     await cluster.call(machine, "Reboot")
-    await until(lambda: len(cluster.events("etcd-voting", "cp2")) > votes, "it votes")
+    await until(lambda: len(cluster.events("etcd-voting", "cp2")) > votes, "the promotion")
     assert started == ["cp2", "cp2"] and sorted(await members(cluster)) == CONTROL_PLANES
     assert cluster.journal.violations() == []
 
 
-async def test_with_one_member_down_a_healthy_one_cannot_be_removed_and_the_dead_one_can(cluster: Lab) -> None:
-    found = await members(cluster)
+async def test_with_one_member_down_only_that_member_is_removable(cluster: Lab) -> None:
+    by_name = await members(cluster)
     await cluster.named("cp3").power_off()
 
     async def remove(name: str) -> None:
-        request = EtcdRemoveMemberByIDRequest(member_id=found[name].id)
+        request = EtcdRemoveMemberByIDRequest(member_id=by_name[name].id)
         await cluster.call(cluster.named("cp1"), "EtcdRemoveMemberByID", request)
 
-    await refuses_to_upgrade(cluster, f"etcd member {found['cp3'].id:016x} is not healthy")
+    await assert_upgrade_rejected(cluster, f"etcd member {by_name['cp3'].id:016x} is not healthy")
     with pytest.raises(GRPCError, match=r"unhealthy cluster|not enough started members"):
         await remove("cp2")
     await remove("cp3")
     assert sorted(await members(cluster)) == ["cp1", "cp2"]
-    await refuses_to_upgrade(cluster, r"etcd member count\(2\) is insufficient to maintain quorum")
+    await assert_upgrade_rejected(cluster, r"etcd member count\(2\) is insufficient to maintain quorum")
     boots = len(cluster.events("boot", "cp3"))
     votes = len(cluster.events("etcd-voting", "cp3"))
     cluster.faults.set("cp3", "etcd-lost")
     await cluster.named("cp3").power_on()
-    await until(lambda: len(cluster.events("boot", "cp3")) > boots, "it boots")
+    await until(lambda: len(cluster.events("boot", "cp3")) > boots, "the boot")
     cluster.faults.clear("cp3")
     await until(lambda: len(cluster.events("etcd-voting", "cp3")) > votes, "cp3 votes again")
     await healthy_again(cluster, cluster.named("cp3"), boots)
 
 
-async def refuses_to_upgrade(cluster: Lab, why: str) -> None:
-    """The older upgrade call looks at etcd, and at once again when it was refused: its lock is free then."""
+async def assert_upgrade_rejected(cluster: Lab, reason: str) -> None:
+    """Assert that the legacy upgrade is rejected twice for the same reason, which shows that it releases its lock."""
     image = "ghcr.io/siderolabs/installer:v1.13.9"
     for _ in range(2):
-        with pytest.raises(GRPCError, match=f"error validating etcd for upgrade: {why}"):
+        with pytest.raises(GRPCError, match=f"error validating etcd for upgrade: {reason}"):
             await cluster.call(cluster.named("cp1"), "MachineService/Upgrade", UpgradeRequest(image=image))
     assert cluster.events("installed", "cp1")[-1]["beside"] == ""
 
 
-async def test_one_machine_at_a_time_is_looked_at_and_preserving_looks_at_none(cluster: Lab) -> None:
+async def test_upgrade_lock_blocks_upgrade_unless_preserve_is_set(cluster: Lab) -> None:
     await until(lambda: all_healthy(cluster), "all members are healthy")
     machine, other = cluster.named("cp2"), cluster.named("cp1").session
     assert other and other.etcd
@@ -119,7 +119,7 @@ async def test_one_machine_at_a_time_is_looked_at_and_preserving_looks_at_none(c
     request = UpgradeRequest(image="ghcr.io/siderolabs/installer:v1.13.9")
     with pytest.raises(GRPCError, match="failed to acquire upgrade mutex"):
         await cluster.call(machine, "MachineService/Upgrade", request)
-    request.preserve = True  # from 1.12 on nobody asks etcd then
+    request.preserve = True  # since 1.12, this skips the etcd checks
     boots = len(cluster.events("boot", "cp2"))
     await cluster.call(machine, "MachineService/Upgrade", request)
     await healthy_again(cluster, machine, boots)
@@ -127,7 +127,7 @@ async def test_one_machine_at_a_time_is_looked_at_and_preserving_looks_at_none(c
     await other.etcd.local().call("/v3/lease/revoke", {"ID": lease})
 
 
-async def test_a_cluster_without_a_majority_is_restored_from_a_snapshot(cluster: Lab) -> None:
+async def test_cluster_without_quorum_is_restored_from_snapshot(cluster: Lab) -> None:
     first = cluster.named("cp1")
     assert first.session and first.session.etcd
     await first.session.etcd.local().put("canary", b"sings")
@@ -151,13 +151,13 @@ async def test_a_cluster_without_a_majority_is_restored_from_a_snapshot(cluster:
             await cluster.call(first, "Reset", labels("EPHEMERAL"))
         await until(lambda: state(cluster, name) == "Preparing", f"{name} waits")  # noqa: B023
         cluster.faults.clear(name)
-    await until(lambda: cluster.answers(first), "its API")
+    await until(lambda: cluster.answers(first), "the API of cp1")
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
     await until(lambda: state(cluster, "cp1") == "Failed", "the service fails without a snapshot")
     assert "no such file or directory" in cluster.events("etcd-restore-failed")[0]["why"]
     await cluster.call(first, "EtcdRecover", Data(bytes=data[:-40] + b"x" * 40))
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
-    await until(lambda: len(cluster.events("etcd-restore-failed")) == 2, "a damaged snapshot is refused")
+    await until(lambda: len(cluster.events("etcd-restore-failed")) == 2, "a damaged snapshot is rejected")
     await cluster.call(first, "EtcdRecover", Data(bytes=data))
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
     await until(lambda: cluster.events("etcd-restored"), "the restore")
@@ -174,15 +174,15 @@ async def test_a_cluster_without_a_majority_is_restored_from_a_snapshot(cluster:
 
     async def joined() -> bool:
         try:
-            found = await members(cluster)
+            by_name = await members(cluster)
         except GRPCError:
             return False
-        return sorted(found) == CONTROL_PLANES and not any(member.is_learner for member in found.values())
+        return sorted(by_name) == CONTROL_PLANES and not any(member.is_learner for member in by_name.values())
 
     await until(joined, "the others join by themselves")
 
 
-async def test_the_last_control_plane_that_is_reset_gracefully_comes_back_as_it_was(cluster: Lab) -> None:
+async def test_graceful_reset_of_last_member_fails_and_reboots(cluster: Lab) -> None:
     for name in ("cp3", "cp2"):
         await until(lambda: all_healthy(cluster), "all members are healthy")
         boots = len(cluster.events("boot", name))
@@ -202,12 +202,12 @@ async def leaderless(cluster: Lab, name: str) -> bool:
 
 
 def state(cluster: Lab, name: str) -> str:
-    """The state of a machine's etcd, empty while it has none."""
+    """Return the state of a machine's etcd service, or an empty string if it has none."""
     session = cluster.named(name).session
     return session.etcd.state if session and session.etcd else ""
 
 
 def all_healthy(cluster: Lab) -> bool:
-    """Whether every member that there is says that it is well."""
-    found = [machine.session.etcd for machine in cluster.world.machines.values() if machine.session]
-    return all(etcd.healthy for etcd in found if etcd)
+    """Return whether every running etcd service is healthy."""
+    services = [machine.session.etcd for machine in cluster.world.machines.values() if machine.session]
+    return all(etcd.healthy for etcd in services if etcd)

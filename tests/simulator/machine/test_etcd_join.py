@@ -1,38 +1,38 @@
-"""A Talos machine joins an etcd that is there: as a learner, in the place of a member of its name, and of no other."""
+"""A Talos machine joins an existing etcd as a learner, and replaces only a member with its own name."""
 
 import pytest
 
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, Gateway, Member
+from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway, Member
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
 
 URL = "https://10.0.0.31:2380"
 
 
 class FakeEtcd(Gateway):
-    """Members in a list, and etcd's refusal of a peer URL that is taken."""
+    """An in-memory member list that rejects a duplicate peer URL, as etcd does."""
 
     def __init__(self, *members: Member) -> None:
-        self.there = list(members)
+        self.current = list(members)
 
     async def members(self, *, local: bool = False) -> tuple[Member, ...]:
-        return tuple(self.there)
+        return tuple(self.current)
 
     async def remove(self, member: int) -> None:
-        self.there = [each for each in self.there if each.id != member]
+        self.current = [existing for existing in self.current if existing.id != member]
 
     async def add_learner(self, peer_url: str) -> int:
-        if any(peer_url in each.peer_urls for each in self.there):
+        if any(peer_url in existing.peer_urls for existing in self.current):
             raise EtcdError("etcdserver: Peer URLs already exists", 9)
-        self.there.append(Member(99, "", (peer_url,), (), is_learner=True))
+        self.current.append(Member(99, "", (peer_url,), (), is_learner=True))
         return 99
 
 
-def old(number: int, name: str, url: str = "", *, learner: bool = False) -> Member:
+def existing_member(number: int, name: str, url: str = "", *, learner: bool = False) -> Member:
     return Member(number, name, (url or f"https://10.0.0.{number}:2380",), (), is_learner=learner)
 
 
-async def test_it_becomes_a_learner_beside_the_members() -> None:
-    etcd, removed = FakeEtcd(old(11, "old-1"), old(12, "old-2")), list[int]()
+async def test_machine_joins_as_learner() -> None:
+    etcd, removed = FakeEtcd(existing_member(11, "old-1"), existing_member(12, "old-2")), list[int]()
     assert await join(etcd, "new-1", URL, removed.append) == 99
     assert removed == []
     assert await initial_cluster(etcd, "new-1", 99) == {
@@ -41,20 +41,20 @@ async def test_it_becomes_a_learner_beside_the_members() -> None:
     }
 
 
-async def test_a_member_of_its_name_makes_way_first() -> None:
-    etcd, removed = FakeEtcd(old(11, "cp-1", URL), old(12, "cp-2")), list[int]()
+async def test_member_with_same_name_is_removed_first() -> None:
+    etcd, removed = FakeEtcd(existing_member(11, "cp-1", URL), existing_member(12, "cp-2")), list[int]()
     await join(etcd, "cp-1", URL, removed.append)
     assert removed == [11]
-    assert [member.id for member in etcd.there] == [12, 99]
+    assert [member.id for member in etcd.current] == [12, 99]
 
 
-async def test_an_attempt_whose_answer_was_lost_goes_on() -> None:
-    etcd = FakeEtcd(old(11, "old-1"), old(77, "", URL, learner=True))
+async def test_join_resumes_after_lost_response() -> None:
+    etcd = FakeEtcd(existing_member(11, "old-1"), existing_member(77, "", URL, learner=True))
     assert await join(etcd, "new-1", URL, lambda _: None) == 77
 
 
-async def test_a_member_of_another_name_at_its_address_stays_and_is_in_the_way() -> None:
-    etcd = FakeEtcd(old(11, "old-1", URL))
+async def test_other_member_at_same_address_blocks_the_join() -> None:
+    etcd = FakeEtcd(existing_member(11, "old-1", URL))
     with pytest.raises(EtcdError, match="Peer URLs already exists"):
         await join(etcd, "new-1", URL, lambda _: None)
-    assert [member.id for member in etcd.there] == [11]
+    assert [member.id for member in etcd.current] == [11]

@@ -1,4 +1,4 @@
-"""Faults are switched per machine, and wrong ones are refused with what there is."""
+"""Faults are switched on per machine, and invalid ones are rejected with the valid choices."""
 
 import math
 
@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.simulator.faults import FaultError, Faults, misplaced
 
 
-def test_a_fault_is_on_for_its_machine_only_until_it_is_cleared() -> None:
+def test_fault_affects_only_its_machine_until_cleared() -> None:
     faults = Faults()
     faults.set("a", "reboot-late", seconds=7)
     assert faults.on("a", "reboot-late") and not faults.on("b", "reboot-late")
@@ -48,33 +48,33 @@ def test_drop_loses_every_nth_call() -> None:
         ),
     ],
 )
-def test_a_wrong_fault_is_refused(name: str, args: dict[str, float], message: str) -> None:
+def test_invalid_fault_is_rejected(name: str, args: dict[str, float], message: str) -> None:
     with pytest.raises(FaultError) as error:
         Faults().set("a", name, **args)
     assert message in str(error.value)
 
 
-def test_a_fault_that_is_behind_the_clock_is_taken() -> None:
+def test_clock_skew_accepts_negative_seconds() -> None:
     faults = Faults()
     faults.set("a", "clock-skew", seconds=-5)
     assert faults.value("a", "clock-skew", "seconds") == -5
 
 
-def test_a_fault_that_nobody_knows_cannot_be_switched_off() -> None:
+def test_clearing_unknown_fault_is_rejected() -> None:
     with pytest.raises(FaultError, match="there is no fault 'explode'; the faults are budget-at-zero"):
         Faults().clear("a", "explode")
 
 
-def test_watchers_hear_of_every_switch() -> None:
-    faults, heard = Faults(), []
-    faults.watch(lambda *switch: heard.append(switch))
+def test_watchers_are_notified_of_every_change() -> None:
+    faults, changes = Faults(), []
+    faults.watch(lambda *switch: changes.append(switch))
     faults.set("a", "refuse")
     faults.clear("a", "refuse")
     faults.clear("a", "refuse")
-    assert heard == [("a", "refuse", True), ("a", "refuse", False)]
+    assert changes == [("a", "refuse", True), ("a", "refuse", False)]
 
 
-def test_an_old_machine_and_a_talos_machine_have_faults_of_their_own() -> None:
+def test_kubeadm_and_talos_machines_have_different_faults() -> None:
     assert misplaced("etcd-slow", kubeadm=True, pods=True) == misplaced("etcd-slow", kubeadm=False, pods=False) == ""
     assert misplaced("refuse", kubeadm=True, pods=True) == (
         "refuse is no fault of a machine without Talos; it can have etcd-slow, keepalived-off, token-expired"
@@ -84,6 +84,6 @@ def test_an_old_machine_and_a_talos_machine_have_faults_of_their_own() -> None:
     )
 
 
-def test_no_budget_holds_pods_in_a_lab_that_has_none() -> None:
+def test_budget_fault_requires_real_kubernetes() -> None:
     assert misplaced("budget-at-zero", kubeadm=False, pods=True) == ""
     assert "LAB_KUBERNETES=real alone" in misplaced("budget-at-zero", kubeadm=False, pods=False)

@@ -32,11 +32,11 @@ def test_bad_flag_has_the_error_of_kube_apiserver(name, value, error):
 
 
 def test_good_flags_pass():
-    given = {"event-ttl": "1h30m", "profiling": False, "goaway-chance": "0.001", "api-audiences": ["a", "b"]}
-    assert flag_error("kube-apiserver", "v1.34.3", extra_flags({"extraArgs": given})) == ""
+    extra_args = {"event-ttl": "1h30m", "profiling": False, "goaway-chance": "0.001", "api-audiences": ["a", "b"]}
+    assert flag_error("kube-apiserver", "v1.34.3", extra_flags({"extraArgs": extra_args})) == ""
 
 
-def test_removed_flag_is_unknown_from_its_version_on():
+def test_removed_flag_is_unknown_since_its_removal():
     flags = (("pod-infra-container-image", "pause"),)
     assert flag_error("kubelet", "v1.34.3", flags) == ""
     assert flag_error("kubelet", "v1.35.0", flags) == "unknown flag: --pod-infra-container-image"

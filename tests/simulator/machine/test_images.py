@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 from grpclib import GRPCError, Status
+
 from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI, NS_SYSTEM
 from talos_stacks.clients.talos.gen.machine_pb2 import ImagePullRequest
-
 from talos_stacks.simulator.machine import image_gc
 from talos_stacks.simulator.machine.api import images
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
@@ -23,7 +23,7 @@ async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
     assert error.value.status is Status.NOT_FOUND
 
 
-async def test_pull_is_retried_silently_until_the_registry_answers(lab: Lab) -> None:
+async def test_pull_is_retried_silently_until_registry_responds(lab: Lab) -> None:
     machine = await of_version(lab, "v1.13.9")
     lab.faults.set(machine.name, "registry-unreachable")
     with lab.clock.held():
@@ -35,7 +35,7 @@ async def test_pull_is_retried_silently_until_the_registry_answers(lab: Lab) -> 
 
 
 @pytest.mark.parametrize(("version", "retried"), [("v1.13.9", True), ("v1.14.1", False)])
-async def test_pull_from_an_unreachable_registry_fails_after_the_retries_of_the_version(
+async def test_unreachable_registry_is_retried_only_before_1_14(
     lab: Lab, monkeypatch: pytest.MonkeyPatch, version: str, retried: bool
 ) -> None:
     monkeypatch.setattr(images, "_RETRY_FOR", 120.0)
@@ -47,9 +47,7 @@ async def test_pull_from_an_unreachable_registry_fails_after_the_retries_of_the_
     assert (len(lab.events("pull-failed")) > 1) is retried
 
 
-async def test_unused_installer_is_deleted_after_the_grace_period_even_if_pulled_again(
-    lab: Lab, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_gc, "INTERVAL", 1e9)  # only this test sweeps
     machine = await of_version(lab, "v1.13.9")
     assert machine.session
@@ -67,7 +65,7 @@ async def test_unused_installer_is_deleted_after_the_grace_period_even_if_pulled
     assert {(NS_SYSTEM, kubelet), (NS_CRI, pod_image)} <= machine.images
 
 
-async def test_running_machine_collects_images_by_itself(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_running_machine_deletes_unused_images(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_gc, "INTERVAL", 1.0)
     machine = await of_version(lab, "v1.13.9")
     await pull(lab, machine, NEXT)

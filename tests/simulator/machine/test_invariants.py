@@ -1,4 +1,4 @@
-"""What must never happen to a cluster is seen from the journal alone."""
+"""Violations of cluster invariants are detected from the journal alone."""
 
 from pathlib import Path
 
@@ -27,8 +27,8 @@ def journal(tmp_path: Path) -> Journal:
     return journal
 
 
-def happens(journal: Journal, *events: str) -> list[str]:
-    """Record "event machine" pairs of one cluster and return the invariants that broke."""
+def record_events(journal: Journal, *events: str) -> list[str]:
+    """Record "event machine" pairs for one cluster, and return the violated invariants."""
     for text in events:
         event, machine = text.split()
         journal.record(event, machine, cluster="demo", **({"member": machine} if event == "etcd-left" else {}))
@@ -38,41 +38,41 @@ def happens(journal: Journal, *events: str) -> list[str]:
 UP = ("etcd-bootstrap cp1", "etcd-up cp1", "etcd-up cp2", "etcd-voting cp2", "etcd-up cp3", "etcd-voting cp3")
 
 
-def test_a_cluster_that_comes_up_and_reboots_one_after_the_other_breaks_nothing(journal: Journal) -> None:
+def test_rolling_reboot_violates_nothing(journal: Journal) -> None:
     rolling = (f"{event} cp{number}" for number in (1, 2, 3) for event in ("etcd-down", "etcd-up"))
-    assert happens(journal, *UP, *rolling) == []
+    assert record_events(journal, *UP, *rolling) == []
 
 
-def test_two_of_three_down_is_a_lost_majority_and_two_down_at_once(journal: Journal) -> None:
-    assert happens(journal, *UP, "etcd-down cp1", "etcd-down cp2") == [QUORUM, TWO_DOWN]
+def test_two_of_three_members_down_violates_two_invariants(journal: Journal) -> None:
+    assert record_events(journal, *UP, "etcd-down cp1", "etcd-down cp2") == [QUORUM, TWO_DOWN]
 
 
-def test_a_broken_invariant_is_reported_once_until_it_holds_again(journal: Journal) -> None:
+def test_violation_is_reported_again_only_after_recovery(journal: Journal) -> None:
     broken = ("etcd-down cp1", "etcd-down cp2", "etcd-down cp3")
-    assert happens(journal, *UP, *broken) == [QUORUM, TWO_DOWN]
-    assert happens(journal, "etcd-up cp1", "etcd-up cp2", "etcd-down cp1") == [QUORUM, TWO_DOWN, QUORUM, TWO_DOWN]
+    assert record_events(journal, *UP, *broken) == [QUORUM, TWO_DOWN]
+    assert record_events(journal, "etcd-up cp1", "etcd-up cp2", "etcd-down cp1") == [QUORUM, TWO_DOWN, QUORUM, TWO_DOWN]
 
 
-def test_a_learner_that_is_down_breaks_nothing(journal: Journal) -> None:
-    assert happens(journal, *UP[:5], "etcd-down cp3") == []
+def test_learner_going_down_violates_nothing(journal: Journal) -> None:
+    assert record_events(journal, *UP[:5], "etcd-down cp3") == []
 
 
-def test_a_single_member_may_reboot(journal: Journal) -> None:
-    assert happens(journal, "etcd-bootstrap cp1", "etcd-up cp1", "etcd-down cp1") == []
+def test_single_member_may_reboot(journal: Journal) -> None:
+    assert record_events(journal, "etcd-bootstrap cp1", "etcd-up cp1", "etcd-down cp1") == []
 
 
-def test_a_member_that_left_is_not_missed(journal: Journal) -> None:
-    assert happens(journal, *UP, "etcd-left cp3", "etcd-down cp3") == []
+def test_removed_member_does_not_count_as_down(journal: Journal) -> None:
+    assert record_events(journal, *UP, "etcd-left cp3", "etcd-down cp3") == []
 
 
-def test_a_second_bootstrap_is_seen_and_the_same_machine_again_is_not(journal: Journal) -> None:
-    assert happens(journal, "etcd-bootstrap cp1", "etcd-bootstrap cp1") == []
-    assert happens(journal, "etcd-bootstrap cp2") == [SECOND_BOOTSTRAP]
+def test_second_bootstrap_is_a_violation_only_on_another_machine(journal: Journal) -> None:
+    assert record_events(journal, "etcd-bootstrap cp1", "etcd-bootstrap cp1") == []
+    assert record_events(journal, "etcd-bootstrap cp2") == [SECOND_BOOTSTRAP]
 
 
-def test_destroying_all_machines_breaks_nothing_but_a_call_to_the_rest_does(journal: Journal) -> None:
+def test_deleted_machines_count_as_down_only_after_an_api_call(journal: Journal) -> None:
     gone = ("deleted cp1", "etcd-down cp1", "deleted cp2", "etcd-down cp2")
-    assert happens(journal, *UP, *gone) == []
+    assert record_events(journal, *UP, *gone) == []
     journal.record("call", "cp3", method="Version")
     assert [entry["invariant"] for entry in journal.violations()] == [QUORUM, TWO_DOWN]
 
@@ -87,15 +87,15 @@ def test_destroying_all_machines_breaks_nothing_but_a_call_to_the_rest_does(jour
         ("", [], False),
     ],
 )
-def test_a_configuration_with_the_name_or_address_of_another_machine_is_seen(
+def test_config_with_another_machines_name_or_address_is_a_violation(
     journal: Journal, hostname: str, addresses: list[str], wrong: bool
 ) -> None:
     journal.record("configuration", "cp1", hostname=hostname, addresses=addresses)
     assert [entry["invariant"] for entry in journal.violations()] == [WRONG_MACHINE] * wrong
 
 
-def upgrades(journal: Journal, *images: str) -> list[str]:
-    """Install images on a machine one after the other; other words are events between. Return what broke."""
+def record_upgrades(journal: Journal, *images: str) -> list[str]:
+    """Record each image as an installation and any other word as an event. Return the violated invariants."""
     for word in images:
         if "/" in word:
             journal.record("installed", "cp1", image=word, version="v1.14.1", beside="v1.13.9")
@@ -104,47 +104,47 @@ def upgrades(journal: Journal, *images: str) -> list[str]:
     return [str(entry["invariant"]) for entry in journal.violations()]
 
 
-def test_one_installation_for_each_upgrade_breaks_nothing(journal: Journal) -> None:
-    assert upgrades(journal, "x/a", "boot", "x/b", "boot", "x/a", "boot") == []
+def test_one_installation_per_upgrade_violates_nothing(journal: Journal) -> None:
+    assert record_upgrades(journal, "x/a", "boot", "x/b", "boot", "x/a", "boot") == []
 
 
-def test_an_installation_before_the_last_one_has_booted_leaves_no_fallback(journal: Journal) -> None:
-    assert upgrades(journal, "x/a", "x/b", "boot") == [NO_FALLBACK]
+def test_second_installation_before_boot_leaves_no_fallback(journal: Journal) -> None:
+    assert record_upgrades(journal, "x/a", "x/b", "boot") == [NO_FALLBACK]
 
 
-def test_what_was_installed_is_not_installed_again_unless_the_machine_turned_back(journal: Journal) -> None:
-    assert upgrades(journal, "x/a", "boot", "turned-back", "boot", "x/a", "boot", "wiped", "x/a", "boot") == []
-    assert upgrades(journal, "x/a") == [INSTALLED_TWICE]
+def test_reinstalling_same_image_is_a_violation_unless_rolled_back(journal: Journal) -> None:
+    assert record_upgrades(journal, "x/a", "boot", "turned-back", "boot", "x/a", "boot", "wiped", "x/a", "boot") == []
+    assert record_upgrades(journal, "x/a") == [INSTALLED_TWICE]
 
 
-def test_another_machine_of_that_name_is_installed_for_the_first_time(journal: Journal) -> None:
-    assert upgrades(journal, "x/a") == []
+def test_recreated_machine_may_install_same_image(journal: Journal) -> None:
+    assert record_upgrades(journal, "x/a") == []
     journal.record("boot", "cp1")
     journal.record("deleted", "cp1")
-    assert upgrades(journal, "x/a") == []
+    assert record_upgrades(journal, "x/a") == []
 
 
-def test_a_cluster_that_was_restored_misses_none_of_its_old_members(journal: Journal) -> None:
-    assert happens(journal, *UP, "etcd-down cp1", "etcd-down cp2") == [QUORUM, TWO_DOWN]
-    assert happens(journal, "etcd-down cp3", "etcd-restored cp2", "etcd-up cp2") == [QUORUM, TWO_DOWN]
+def test_restored_cluster_forgets_its_old_members(journal: Journal) -> None:
+    assert record_events(journal, *UP, "etcd-down cp1", "etcd-down cp2") == [QUORUM, TWO_DOWN]
+    assert record_events(journal, "etcd-down cp3", "etcd-restored cp2", "etcd-up cp2") == [QUORUM, TWO_DOWN]
 
 
-def healthy(journal: Journal, machine: str, cluster: str, revision: int) -> list[str]:
+def record_healthy(journal: Journal, machine: str, cluster: str, revision: int) -> list[str]:
     journal.record("etcd-healthy", machine, cluster="demo", id=cluster, revision=revision)
     return [str(entry["invariant"]) for entry in journal.violations()]
 
 
-def test_what_a_member_has_read_never_goes_back(journal: Journal) -> None:
-    assert healthy(journal, "cp1", "a", 100) == []
-    assert healthy(journal, "cp2", "a", 90) == [], "it read before the other one did"
-    assert healthy(journal, "cp1", "a", 99) == [REVISION]
+def test_revision_going_backward_on_one_member_is_a_violation(journal: Journal) -> None:
+    assert record_healthy(journal, "cp1", "a", 100) == []
+    assert record_healthy(journal, "cp2", "a", 90) == [], "cp2 may have read before cp1 did"
+    assert record_healthy(journal, "cp1", "a", 99) == [REVISION]
 
 
-def test_another_cluster_is_seen_unless_a_snapshot_or_a_wipe_explains_it(journal: Journal) -> None:
-    happens(journal, *UP)
-    assert healthy(journal, "cp1", "a", 100) == []
+def test_new_cluster_id_is_a_violation_unless_restored_or_wiped(journal: Journal) -> None:
+    record_events(journal, *UP)
+    assert record_healthy(journal, "cp1", "a", 100) == []
     journal.record("etcd-restored", "cp1", cluster="demo")
-    assert healthy(journal, "cp1", "b", 50) == []
-    assert happens(journal, "etcd-bootstrap cp1") == []
-    assert healthy(journal, "cp1", "c", 1) == []
-    assert healthy(journal, "cp2", "b", 51) == [OTHER_CLUSTER]
+    assert record_healthy(journal, "cp1", "b", 50) == []
+    assert record_events(journal, "etcd-bootstrap cp1") == []
+    assert record_healthy(journal, "cp1", "c", 1) == []
+    assert record_healthy(journal, "cp2", "b", 51) == [OTHER_CLUSTER]

@@ -1,4 +1,4 @@
-"""The API server as kubectl sees it: Nodes, and a word for what there is not."""
+"""The mini API server as kubectl sees it: Nodes work, and everything else gets a clear error."""
 
 import asyncio
 from pathlib import Path
@@ -18,40 +18,42 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 
-async def get(lab: Lab, path: str, headers: dict[str, str] | None = None, **how: Any) -> Answer:
+async def get(lab: Lab, path: str, headers: dict[str, str] | None = None, **options: Any) -> Answer:
     authority = Authority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
     pair = authority.issue("tester", [CLIENT], organization="system:masters")
-    return await ask(lab.vip, 6443, client_context(authority.crt, pair), path, headers=headers, **how)
+    return await ask(lab.vip, 6443, client_context(authority.crt, pair), path, headers=headers, **options)
 
 
 async def rows(lab: Lab, path: str = "/api/v1/nodes") -> dict[str, dict[str, str]]:
     table = (await get(lab, path, TABLE)).json()
     assert (table["kind"], table["apiVersion"]) == ("Table", "meta.k8s.io/v1")
     names = [column["name"] for column in table["columnDefinitions"]]
-    found = [dict(zip(names, row["cells"], strict=True)) for row in table["rows"]]
-    return {row["Name"]: row for row in found}
+    records = [dict(zip(names, row["cells"], strict=True)) for row in table["rows"]]
+    return {row["Name"]: row for row in records}
 
 
-async def test_it_says_that_it_serves_nodes_and_nothing_else(cluster: Lab) -> None:
+async def test_discovery_lists_only_nodes(cluster: Lab) -> None:
     assert (await get(cluster, "/api")).json()["versions"] == ["v1"]
     assert (await get(cluster, "/apis")).json()["groups"] == []
     resources = (await get(cluster, "/api/v1")).json()["resources"]
-    assert [(each["name"], each["kind"], each["namespaced"]) for each in resources] == [("nodes", "Node", False)]
+    assert [(resource["name"], resource["kind"], resource["namespaced"]) for resource in resources] == [
+        ("nodes", "Node", False)
+    ]
     for path in ("/apis/apps/v1", "/openapi/v3", "/api/v1/namespaces/default/pods"):
         assert (await get(cluster, path)).status == 404
 
 
-async def test_nodes_come_as_the_table_that_is_printed(cluster: Lab) -> None:
-    found = await rows(cluster)
-    assert sorted(found) == ["cp1", "cp2", "cp3", "w1"]
-    assert found["cp1"]["Status"] == found["w1"]["Status"] == "Ready"
-    assert (found["cp1"]["Roles"], found["w1"]["Roles"]) == ("control-plane", "<none>")
-    assert found["w1"]["Internal-IP"] == cluster.named("w1").hardware.address
-    assert found["w1"]["Age"][-1] in "sm"
+async def test_nodes_are_served_as_table(cluster: Lab) -> None:
+    nodes = await rows(cluster)
+    assert sorted(nodes) == ["cp1", "cp2", "cp3", "w1"]
+    assert nodes["cp1"]["Status"] == nodes["w1"]["Status"] == "Ready"
+    assert (nodes["cp1"]["Roles"], nodes["w1"]["Roles"]) == ("control-plane", "<none>")
+    assert nodes["w1"]["Internal-IP"] == cluster.named("w1").hardware.address
+    assert nodes["w1"]["Age"][-1] in "sm"
     assert sorted(await rows(cluster, "/api/v1/nodes/w1")) == ["w1"]
 
 
-async def test_a_node_that_is_cordoned_says_so(cluster: Lab) -> None:
+async def test_cordoned_node_shows_scheduling_disabled(cluster: Lab) -> None:
     for unschedulable, status in ((True, "Ready,SchedulingDisabled"), (None, "Ready")):
         body = {"spec": {"unschedulable": unschedulable}}
         assert (await get(cluster, "/api/v1/nodes/w1", method="PATCH", body=body)).status == 200
@@ -67,7 +69,7 @@ async def test_a_node_that_is_cordoned_says_so(cluster: Lab) -> None:
         ("kubernetes.io/hostname=other", []),
     ],
 )
-async def test_a_label_selector_selects(cluster: Lab, selector: str, names: list[str]) -> None:
+async def test_label_selector_filters_nodes(cluster: Lab, selector: str, names: list[str]) -> None:
     assert sorted(await rows(cluster, f"/api/v1/nodes?limit=500&labelSelector={selector}")) == names
 
 
@@ -76,12 +78,12 @@ async def test_a_label_selector_selects(cluster: Lab, selector: str, names: list
     [
         ("watch=true", "watch is not simulated"),
         ("fieldSelector=metadata.name%3Dw1", "fieldSelector is not simulated"),
-        ("labelSelector=%21a", "the label selector !a is not simulated; KEY and KEY=VALUE are"),
+        ("labelSelector=%21a", "the label selector !a is not simulated; use KEY or KEY=VALUE"),
     ],
 )
-async def test_what_is_not_simulated_is_refused(cluster: Lab, query: str, message: str) -> None:
-    answer = await get(cluster, f"/api/v1/nodes?{query}", TABLE)
-    assert (answer.status, answer.json()["message"]) == (400, message)
+async def test_unsupported_query_is_rejected(cluster: Lab, query: str, message: str) -> None:
+    response = await get(cluster, f"/api/v1/nodes?{query}", TABLE)
+    assert (response.status, response.json()["message"]) == (400, message)
 
 
 @pytest.mark.skipif(not KUBECTL, reason="kubectl is not on PATH")

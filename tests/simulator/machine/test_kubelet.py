@@ -1,4 +1,4 @@
-"""The addresses of a simulated kubelet: Talos takes the first of each family, in the order of its subnets."""
+"""The node IPs and taints with which a simulated kubelet registers its Node."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -8,13 +8,14 @@ import pytest
 from talos_stacks.simulator.machine.services.kubelet import node, node_ips
 from talos_stacks.simulator.machine.settings import Settings
 
-OWN = ("10.5.0.11", "fd00:5::11", "10.20.0.11", "fd00:5::5")
+ADDRESSES = ("10.5.0.11", "fd00:5::11", "10.20.0.11", "fd00:5::5")
 
 
 def session(subnets: list[str], services: list[str]) -> Any:
     machine = {"kubelet": {"nodeIP": {"validSubnets": subnets}}}
     return SimpleNamespace(
-        addresses=OWN, settings=Settings(({"machine": machine, "cluster": {"network": {"serviceSubnets": services}}},))
+        addresses=ADDRESSES,
+        settings=Settings(({"machine": machine, "cluster": {"network": {"serviceSubnets": services}}},)),
     )
 
 
@@ -28,14 +29,14 @@ def session(subnets: list[str], services: list[str]) -> Any:
         ([], ["fd00:5::5", "10.5.0.11"]),
     ],
 )
-def test_it_has_the_first_of_each_family_in_the_order_of_the_subnets(subnets: list[str], chosen: list[str]) -> None:
+def test_node_ips_are_first_of_each_family_in_subnet_order(subnets: list[str], chosen: list[str]) -> None:
     assert node_ips(session(subnets, ["fd00:96::/112", "10.96.0.0/12"])) == chosen
 
 
-def test_its_node_has_the_taints_of_the_configuration() -> None:
+def test_node_has_the_configured_taints() -> None:
     taint = {"key": "CriticalAddonsOnly", "value": "true", "effect": "NoSchedule"}
     worker: Any = session([], ["10.96.0.0/12"])
     worker.settings.machine["kubelet"]["extraConfig"] = {"registerWithTaints": [taint]}
     worker.hostname, worker.entry = "system-01", SimpleNamespace(version="v1.13.9")
-    worker.machine = SimpleNamespace(hardware=SimpleNamespace(architecture="amd64"))
+    worker.hardware = SimpleNamespace(architecture="amd64")
     assert node(worker)["spec"]["taints"] == [taint]

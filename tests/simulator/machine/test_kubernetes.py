@@ -26,7 +26,7 @@ from talos_stacks.lifecycle.errors import Refused
 from talos_stacks.lifecycle.manifests.apply import Applying, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_until_pods_may_go
 from talos_stacks.machinery.pki import CLIENT
-from talos_stacks.simulator.machine.kubernetes.cloud_controller import UNINITIALIZED
+from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.tools.kubernetes import programs
@@ -54,7 +54,7 @@ def joined(lab: Lab) -> bool:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
-    """A control plane and two workers."""
+    """One control plane node and two workers."""
     async for lab in running(tmp_path_factory.mktemp("kubernetes"), etcd()):
         lab.kubernetes, lab.world.kubernetes = "1.34.3", programs(Contract(1, 34), print)
         for name, octet in MACHINES.items():
@@ -72,49 +72,49 @@ async def client(cluster: Lab) -> AsyncIterator[Client]:
     assert session
     authority = session.settings.kubernetes_ca
     pair = authority.issue("test", [CLIENT], organization="system:masters")
-    async with Client(f"https://{session.address}:6443", client_context(authority.crt, pair)) as found:
-        yield found
+    async with Client(f"https://{session.address}:6443", client_context(authority.crt, pair)) as api_client:
+        yield api_client
 
 
 def commands() -> Iterator[tuple[int, list[str]]]:
-    """What runs on this machine: process ids and arguments."""
+    """Yield the PID and arguments of each process on the host."""
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             yield int(path.parent.name), path.read_text().split("\0")
 
 
 async def pods(client: Client, **labels: str) -> list[dict[str, Any]]:
-    """The pods with labels that run and are not about to go."""
+    """Return the running pods with these labels that are not being deleted."""
     selector = ",".join(f"{key}={value}" for key, value in labels.items())
-    found = (await client.get("/api/v1/pods", labelSelector=selector))["items"]
-    return [pod for pod in found if pod["status"]["phase"] == "Running" and "deletionTimestamp" not in pod["metadata"]]
+    items = (await client.get("/api/v1/pods", labelSelector=selector))["items"]
+    return [pod for pod in items if pod["status"]["phase"] == "Running" and "deletionTimestamp" not in pod["metadata"]]
 
 
-async def test_kubelets_join_with_a_certificate_that_the_controller_manager_signs(client: Client) -> None:
-    found = {node.name: node for node in await nodes(client)}
-    assert found.keys() == MACHINES.keys()
-    assert all(node.ready for node in found.values())
+async def test_kubelets_join_with_auto_approved_certificates(client: Client) -> None:
+    by_name = {node.name: node for node in await nodes(client)}
+    assert by_name.keys() == MACHINES.keys()
+    assert all(node.ready for node in by_name.values())
     requests = (await client.get("/apis/certificates.k8s.io/v1/certificatesigningrequests"))["items"]
     assert {request["spec"]["username"].rpartition(":")[0] for request in requests} == {"system:bootstrap"}
-    approved = [each["status"]["conditions"][0]["reason"] for each in requests if each["status"].get("certificate")]
+    approved = [
+        request["status"]["conditions"][0]["reason"] for request in requests if request["status"].get("certificate")
+    ]
     assert approved == ["AutoApproved"] * len(MACHINES)
 
 
-async def test_static_pods_are_seen_through_the_api(client: Client) -> None:
-    async def seen() -> bool:
-        found = await pods(client, tier="control-plane")
-        return {pod["metadata"]["labels"]["k8s-app"] for pod in found} == {
+async def test_static_pods_have_mirror_pods(client: Client) -> None:
+    async def all_mirrored() -> bool:
+        mirrors = await pods(client, tier="control-plane")
+        return {pod["metadata"]["labels"]["k8s-app"] for pod in mirrors} == {
             "kube-apiserver",
             "kube-controller-manager",
             "kube-scheduler",
         }
 
-    await until(seen, "three mirror pods")
+    await until(all_mirrored, "three mirror pods")
 
 
-async def test_a_key_that_comes_later_encrypts_secrets_as_soon_as_they_are_written_anew(
-    cluster: Lab, client: Client
-) -> None:
+async def test_new_encryption_key_encrypts_secrets_once_rewritten(cluster: Lab, client: Client) -> None:
     machine = cluster.named("cp1")
     assert machine.session and machine.session.etcd
     stored = machine.session.etcd.local().range
@@ -122,12 +122,12 @@ async def test_a_key_that_comes_later_encrypts_secrets_as_soon_as_they_are_writt
     assert before and not any(map(_is_encrypted, before.values()))
     await cluster.apply(machine, cluster.configuration("cp1"))
 
-    async def written() -> bool:
+    async def all_encrypted() -> bool:
         with contextlib.suppress(KubernetesError):
             await write_anew(client, "a-key")
         return all(map(_is_encrypted, (await stored(SECRETS)).values()))
 
-    await until(written, "all Secrets to be encrypted", within=90)
+    await until(all_encrypted, "all Secrets to be encrypted", within=90)
     assert (await stored(SECRETS)).keys() == before.keys()
     assert written_with(await client.get(NAMESPACE)) == "a-key"
 
@@ -137,39 +137,37 @@ def _is_encrypted(value: bytes) -> bool:
 
 
 @pytest.mark.parametrize("app", ["kube-apiserver", "kube-scheduler"])
-async def test_a_component_with_another_image_starts_again_and_its_pod_says_so(
-    cluster: Lab, client: Client, app: str
-) -> None:
+async def test_new_image_restarts_component_and_updates_mirror_pod(cluster: Lab, client: Client, app: str) -> None:
     machine = cluster.named("cp1")
     assert machine.session
 
-    async def shown() -> StaticPod | None:
+    async def mirror_pod() -> StaticPod | None:
         with contextlib.suppress(KubernetesError):
             return (await static_pods(client, (app,), machine.hardware.address)).get(app)
         return None
 
-    before = await until(shown, "its pod")
+    before = await until(mirror_pod, "the mirror pod")
 
-    def runs() -> int:
-        there = (pid for pid, words in commands() if words[0].endswith(app) and str(machine.directory) in str(words))
-        return next(there, 0)
+    def find_pid() -> int:
+        pids = (pid for pid, words in commands() if words[0].endswith(app) and str(machine.directory) in str(words))
+        return next(pids, 0)
 
-    process = await until(runs, "its process")
+    process = await until(find_pid, "the process")
     key = {"kube-apiserver": "apiServer", "kube-scheduler": "scheduler"}[app]
     image = f"registry.k8s.io/{app}:v1.34.1"
     await cluster.apply(
         machine, cluster.configuration("cp1", "controlplane", f"cluster: {{{key}: {{image: '{image}'}}}}")
     )
 
-    async def other() -> bool:
-        found = await shown()
-        return bool(found and found.image == image and found.ready and found.version != before.version)
+    async def is_replaced() -> bool:
+        pod = await mirror_pod()
+        return bool(pod and pod.image == image and pod.ready and pod.version != before.version)
 
-    await until(other, "another pod of it", within=90)
-    assert runs() != process
+    await until(is_replaced, "the new mirror pod", within=90)
+    assert find_pid() != process
 
 
-async def test_a_drain_waits_for_the_budget_and_the_pods_move(client: Client) -> None:
+async def test_drain_waits_for_disruption_budget_then_moves_pods(client: Client) -> None:
     labels = {"app": "web"}
     container = {"name": "web", "image": "registry.example.internal/web:1"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": [container]}}
@@ -178,41 +176,39 @@ async def test_a_drain_waits_for_the_budget_and_the_pods_move(client: Client) ->
     await client.post(APPS, {"metadata": {"name": "web"}, "spec": deployment})
     await client.post(BUDGETS, {"metadata": {"name": "web"}, "spec": {"minAvailable": 2, "selector": selector}})
 
-    async def two() -> bool:
+    async def has_two_pods() -> bool:
         budget = await client.get(f"{BUDGETS}/web")
         return len(await pods(client, **labels)) == 2 and budget.get("status", {}).get("currentHealthy") == 2
 
-    await until(two, "two pods that the budget counts")
-    crowded = (await pods(client, **labels))[0]["spec"]["nodeName"]
-    await cordon(client, crowded, "test")
+    await until(has_two_pods, "two pods that the budget counts")
+    node_name = (await pods(client, **labels))[0]["spec"]["nodeName"]
+    await cordon(client, node_name, "test")
     with pytest.raises(DrainError, match="disruption budget"):
-        await drain(client, crowded, timeout=6)
+        await drain(client, node_name, timeout=6)
     assert len(await pods(client, **labels)) == 2
     await client.merge(f"{BUDGETS}/web", {"spec": {"minAvailable": 1}})
-    await drain(client, crowded, timeout=90)
-    await until(two, "two pods elsewhere")
-    assert crowded not in {pod["spec"]["nodeName"] for pod in await pods(client, **labels)}
-    await uncordon(client, crowded, "test")
+    await drain(client, node_name, timeout=90)
+    await until(has_two_pods, "two pods elsewhere")
+    assert node_name not in {pod["spec"]["nodeName"] for pod in await pods(client, **labels)}
+    await uncordon(client, node_name, "test")
 
 
-async def test_a_budget_at_zero_stops_an_upgrade_which_goes_on_when_the_fault_is_gone(
-    cluster: Lab, client: Client
-) -> None:
-    """It is asked for before the first machine is installed, and again at the drain of each."""
+async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab, client: Client) -> None:
+    """Budgets are checked before the first machine is upgraded, and again when each node is drained."""
     way = Way(cluster, "w2", "cp1", drain_timeout=6.0)
     machine, planes, credentials = way.release.machine, way.release.control_planes, way.lab.credentials()
     cluster.faults.set("w2", "budget-at-zero")
 
-    async def counts() -> bool:
+    async def budget_counts_pod() -> bool:
         with contextlib.suppress(KubernetesError):
             return bool((await client.get(f"{BUDGETS}/held-w2")).get("status", {}).get("currentHealthy"))
         return False
 
-    await until(counts, "the budget to count its pod")
-    told = (
+    await until(budget_counts_pod, "the budget to count its pod")
+    message = (
         r"w2.*: waited \d+ s for disruption budgets that let its pods go; last seen: default/held-w2: 1 of .* get pdb"
     )
-    with pytest.raises(NotReady, match=told):
+    with pytest.raises(NotReady, match=message):
         await wait_until_pods_may_go([machine], planes, credentials, Patience(timeout=6))
     with pytest.raises(Refused, match=r"w2: pods are still on it after .*held-w2: Cannot evict .*loosen their budget"):
         await way.go()
@@ -223,111 +219,109 @@ async def test_a_budget_at_zero_stops_an_upgrade_which_goes_on_when_the_fault_is
     assert way.machine.version == way.version and way.happened("installed") == 1
 
 
-async def applied(client: Client, wanted: dict[str, Any]) -> Outcome:
-    """Bring an object to its manifest, as the provider does."""
+async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
+    """Apply one object, as the provider does."""
     applying = Applying(client, inventoried=True)
-    return await applying.run(await applying.wanted({"99-own": [wanted]}))
+    return await applying.run(await applying.manifest({"99-own": [manifest]}))
 
 
 def config_map(**data: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "own"}, "data": data}
 
 
-async def test_talos_makes_what_it_lists_and_notes_it(cluster: Lab, client: Client) -> None:
+async def test_talos_creates_bootstrap_manifests_and_inventory(cluster: Lab, client: Client) -> None:
     session = cluster.named("cp1").session
     assert session and "11-core-dns" in manifests(session)
 
-    async def noted() -> bool:
+    async def is_in_inventory() -> bool:
         return Reference("Deployment", "kube-system", "coredns", "apps") in await inventory.read(client)
 
-    await until(noted, "CoreDNS is in the inventory")
-    found = await client.get("/apis/apps/v1/namespaces/kube-system/deployments/coredns")
-    assert inventory.owner(found) == inventory.NAME and managers.others(found) == []
+    await until(is_in_inventory, "CoreDNS is in the inventory")
+    deployment = await client.get("/apis/apps/v1/namespaces/kube-system/deployments/coredns")
+    assert inventory.owner(deployment) == inventory.NAME and managers.others(deployment) == []
 
 
-async def test_a_key_that_older_talos_wrote_goes_with_its_manifest_and_a_second_run_changes_nothing(
+async def test_apply_removes_field_written_by_older_talos_and_is_idempotent(
     client: Client,
 ) -> None:
     await client.post(f"{MAPS}?fieldManager=talos", config_map(a="1", b="1"))
-    assert (await applied(client, config_map(a="2"))).changed
+    assert (await apply(client, config_map(a="2"))).changed
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "2"}
-    assert not (await applied(client, config_map(a="2"))).changed
+    assert not (await apply(client, config_map(a="2"))).changed
 
 
-async def test_what_somebody_else_took_over_stays_until_it_is_taken_back_as_documented(client: Client) -> None:
-    await applied(client, config_map(a="1"))
+async def test_foreign_owned_object_is_kept_until_managed_fields_are_reset(client: Client) -> None:
+    await apply(client, config_map(a="1"))
     await client.apply(f"{MAPS}/own", config_map(a="theirs", c="theirs"), "argocd-controller", force=True)
-    assert list((await applied(client, config_map(a="2"))).kept.values()) == ["argocd-controller"]
+    assert list((await apply(client, config_map(a="2"))).kept.values()) == ["argocd-controller"]
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "theirs", "c": "theirs"}
     await client.merge(f"{MAPS}/own", {"metadata": {"managedFields": [{}]}})
-    assert (await applied(client, config_map(a="2"))).changed
+    assert (await apply(client, config_map(a="2"))).changed
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "2"}
 
 
-async def test_nobody_fights_over_what_was_handed_over(client: Client) -> None:
-    """Argo CD takes an object as it is; then the manifest changes, then Argo CD changes it, and it stays so."""
-    await applied(client, config_map(a="1"))
+async def test_object_adopted_by_argo_cd_is_never_overwritten(client: Client) -> None:
+    """Argo CD adopts an object unchanged. A later manifest change is skipped, and Argo CD's own change is kept."""
+    await apply(client, config_map(a="1"))
     theirs = config_map(a="1")
     theirs["metadata"]["annotations"] = {"argocd.argoproj.io/tracking-id": "apps:/ConfigMap:default/own"}
     await client.apply(f"{MAPS}/own", theirs, "argocd-controller")
-    assert list((await applied(client, config_map(a="2"))).kept.values()) == ["Argo CD"]
+    assert list((await apply(client, config_map(a="2"))).kept.values()) == ["Argo CD"]
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "1"}
     await client.apply(f"{MAPS}/own", theirs | {"data": {"a": "3"}}, "argocd-controller", force=True)
-    assert list((await applied(client, config_map(a="2"))).kept.values()) == ["Argo CD"]
+    assert list((await apply(client, config_map(a="2"))).kept.values()) == ["Argo CD"]
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "3"}
     await client.delete(f"{MAPS}/own")
 
 
-async def test_replicas_belong_to_who_scales_and_a_selector_never_changes(client: Client) -> None:
+async def test_apply_keeps_scaled_replicas_and_rejects_selector_change(client: Client) -> None:
     def web(label: str, image: str) -> dict[str, Any]:
         labels = {"app": label}
         template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "web", "image": image}]}}
         spec = {"replicas": 1, "selector": {"matchLabels": labels}, "template": template}
         return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "scaled"}, "spec": spec}
 
-    await applied(client, web("scaled", "a:1"))
+    await apply(client, web("scaled", "a:1"))
     await client.merge(f"{APPS}/scaled/scale?fieldManager=kubectl", {"spec": {"replicas": 2}})
-    assert (await applied(client, web("scaled", "a:2"))).changed
+    assert (await apply(client, web("scaled", "a:2"))).changed
     spec = (await client.get(f"{APPS}/scaled"))["spec"]
     assert (spec["replicas"], spec["template"]["spec"]["containers"][0]["image"]) == (2, "a:2")
-    (refused,) = (await applied(client, web("other", "a:2"))).refused.values()
+    (refused,) = (await apply(client, web("other", "a:2"))).refused.values()
     assert refused == "spec.selector never changes in an object that is there"
     await client.delete(f"{APPS}/scaled")
 
 
-async def test_a_node_whose_machine_is_off_is_not_ready_nor_are_its_pods_until_it_is_back(
-    cluster: Lab, client: Client
-) -> None:
+async def test_powered_off_node_and_its_pods_are_not_ready(cluster: Lab, client: Client) -> None:
     async def ready() -> dict[str, bool]:
         return {node.name: node.ready for node in await nodes(client)}
 
-    async def answers() -> str:
+    async def pod_readiness() -> str:
         conditions = (await client.get(f"{PODS}/bound"))["status"].get("conditions", ())
-        return "".join(each["status"] for each in conditions if each["type"] == "Ready")
+        return "".join(condition["status"] for condition in conditions if condition["type"] == "Ready")
 
-    async def runs() -> bool:
-        return await answers() == "True"
+    async def pod_is_ready() -> bool:
+        return await pod_readiness() == "True"
 
     machine = cluster.named("w2")
     container = {"name": "bound", "image": "registry.example.internal/web:1"}
     await client.post(PODS, {"metadata": {"name": "bound"}, "spec": {"nodeName": "w2", "containers": [container]}})
-    await until(runs, "the pod is ready")
+    await until(pod_is_ready, "the pod is ready")
     await machine.power_off()
 
-    async def silent() -> bool:
-        return (await ready()) == {"cp1": True, "w1": True, "w2": False} and await answers() == "False"
+    async def node_is_unreachable() -> bool:
+        return (await ready()) == {"cp1": True, "w1": True, "w2": False} and await pod_readiness() == "False"
 
-    await until(silent, "w2 is not ready", within=60)
+    await until(node_is_unreachable, "w2 is not ready", within=60)
     await machine.power_on()
 
-    async def back() -> bool:
+    async def all_ready() -> bool:
         return all((await ready()).values())
 
-    await until(back, "w2 is ready again", within=60)
-    await until(runs, "the pod is ready again")
+    await until(all_ready, "w2 is ready again", within=60)
+    await until(pod_is_ready, "the pod is ready again")
 
 
-async def test_components_are_started_again_when_they_end(cluster: Lab, client: Client) -> None:
+async def test_killed_api_server_is_restarted(cluster: Lab, client: Client) -> None:
     before, address = len(cluster.events("apiserver-up")), cluster.named("cp1").hardware.address
     (server,) = (pid for pid, words in commands() if f"--advertise-address={address}" in words)
     os.kill(server, signal.SIGKILL)
@@ -335,10 +329,8 @@ async def test_components_are_started_again_when_they_end(cluster: Lab, client: 
     assert len([*await nodes(client)]) == len(MACHINES)
 
 
-async def test_a_node_of_a_cloud_waits_until_its_controller_manager_has_all_that_it_needs(
-    cluster: Lab, client: Client
-) -> None:
-    """With the manifests that stacks get; whatever is missing keeps the taint on the node."""
+async def test_cloud_node_stays_tainted_until_controller_manager_works(cluster: Lab, client: Client) -> None:
+    """Uses the manifests that ship with stacks. Any missing piece keeps the taint on the Node."""
     machine = await cluster.in_maintenance("i1", 31, platform="scaleway", zone="fr-par-1")
     await cluster.apply(
         machine, cluster.configuration("i1", "worker", "cluster: {externalCloudProvider: {enabled: true}}")
@@ -350,27 +342,27 @@ async def test_a_node_of_a_cloud_waits_until_its_controller_manager_has_all_that
         metadata = {"name": "scaleway-secret", "namespace": "kube-system"}
         return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts}
 
-    def failed(why: str) -> bool:
-        return any(why in each["why"] for each in cluster.events("cloud-controller-failed"))
+    def failed(reason: str) -> bool:
+        return any(reason in event["why"] for event in cluster.events("cloud-controller-failed"))
 
     async def spec() -> dict[str, Any]:
-        found = [
+        specs = [
             node["spec"] for node in (await client.get("/api/v1/nodes"))["items"] if node["metadata"]["name"] == "i1"
         ]
-        return found[0] if found else {}
+        return specs[0] if specs else {}
 
     await until(spec, "the node to join")
-    await applied(client, account)
-    for wanted, why in (
+    await apply(client, account)
+    for manifest, reason in (
         (controller, "there is no Secret scaleway-secret"),
         (credentials("key"), "SCW_ACCESS_KEY is missing or malformed"),
         (credentials("SCWXXXXXXXXXXXXXXXXX"), "is forbidden"),
     ):
-        await applied(client, wanted)
-        await until(partial(failed, why), why)
+        await apply(client, manifest)
+        await until(partial(failed, reason), reason)
     assert [taint["key"] for taint in (await spec())["taints"]] == [UNINITIALIZED]
-    for each in rights:
-        await applied(client, each)
+    for rule in rights:
+        await apply(client, rule)
 
     async def initialized() -> bool:
         return "taints" not in await spec()

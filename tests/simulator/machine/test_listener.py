@@ -1,4 +1,4 @@
-"""The port of the machine API: what a reboot cuts."""
+"""Closing the Talos API listener aborts every connection and leaves no port open."""
 
 import asyncio
 import contextlib
@@ -9,8 +9,8 @@ from grpclib.protocol import H2Protocol
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.machinery.pki import SERVER
-from talos_stacks.simulator.machine.api import listener
-from talos_stacks.simulator.machine.api.listener import Listener
+from talos_stacks.simulator.machine.apid import listener
+from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.pki import Pair, new_authority, server_context
 
 
@@ -18,7 +18,7 @@ def certificate(address: str) -> Pair:
     return new_authority("talos").issue("talos", [SERVER], hosts=[address])
 
 
-async def test_a_connection_that_is_still_shaking_hands_is_cut_as_well(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_close_aborts_connection_in_tls_handshake(monkeypatch: pytest.MonkeyPatch) -> None:
     accepted = asyncio.Event()
     factory = listener._Server._protocol_factory
 
@@ -34,11 +34,11 @@ async def test_a_connection_that_is_still_shaking_hands_is_cut_as_well(monkeypat
     port.close()
     with contextlib.suppress(ConnectionError):
         await writer.start_tls(tls.insecure_context())
-        await asyncio.wait_for(reader.read(), 60)  # to the end of the connection
+        await asyncio.wait_for(reader.read(), 60)  # returns when the connection is closed
     writer.close()
 
 
-async def test_a_connection_that_is_over_and_not_forgotten_yet_is_no_obstacle() -> None:
+async def test_close_tolerates_finished_connection_awaiting_gc() -> None:
     port = Listener("127.0.10.201", server_context(certificate("127.0.10.201"), h2=True), {})
     await port.open()
     gc.disable()
@@ -58,7 +58,7 @@ async def test_a_connection_that_is_over_and_not_forgotten_yet_is_no_obstacle() 
 
 
 @pytest.mark.parametrize("steps", range(8))
-async def test_a_start_that_is_cancelled_leaves_no_open_port(steps: int) -> None:
+async def test_canceled_start_leaves_no_open_port(steps: int) -> None:
     address, context = "127.0.10.202", server_context(certificate("127.0.10.202"), h2=True)
     port = Listener(address, context, {})
     starting = asyncio.create_task(port.open())

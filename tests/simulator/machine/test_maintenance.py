@@ -1,22 +1,22 @@
-"""A machine without a configuration: what it answers, and what it refuses."""
+"""The calls that a machine in maintenance mode serves and rejects."""
 
 import pytest
 from grpclib import GRPCError, Status
-from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
 
+from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
 from talos_stacks.simulator.machine import Machine
 from tests.simulator.machine.lab import Lab, Mode, insecure, until
 
 UNKNOWN_KEY = "machine:\n  type: controlplane\n  favouriteColour: blue\n"
 
 
-async def refused(lab: Lab, machine: Machine, method: str, request: object = None) -> tuple[Status, str]:
+async def call_error(lab: Lab, machine: Machine, method: str, request: object = None) -> tuple[Status, str]:
     with pytest.raises(GRPCError) as error:
         await lab.call(machine, method, request, tls=insecure())
     return error.value.status, str(error.value.message)
 
 
-async def test_it_answers_without_a_client_certificate_what_it_is(lab: Lab) -> None:
+async def test_version_and_disks_need_no_client_certificate(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11, platform="metal", talos_version="v1.13.2")
     version = (await lab.call(machine, "Version", tls=insecure())).messages[0]
     assert version.version.tag == "v1.13.2"
@@ -27,11 +27,11 @@ async def test_it_answers_without_a_client_certificate_what_it_is(lab: Lab) -> N
     ]
 
 
-async def test_it_refuses_what_needs_a_configuration_or_a_role(lab: Lab) -> None:
+async def test_calls_needing_config_or_role_are_rejected(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
-    assert await refused(lab, machine, "Bootstrap") == (Status.PERMISSION_DENIED, "not authorized")
-    assert await refused(lab, machine, "Reboot") == (Status.PERMISSION_DENIED, "not authorized")
-    assert await refused(lab, machine, "EtcdMemberList") == (
+    assert await call_error(lab, machine, "Bootstrap") == (Status.PERMISSION_DENIED, "not authorized")
+    assert await call_error(lab, machine, "Reboot") == (Status.PERMISSION_DENIED, "not authorized")
+    assert await call_error(lab, machine, "EtcdMemberList") == (
         Status.UNIMPLEMENTED,
         "member list is only available on control plane nodes",
     )
@@ -40,7 +40,7 @@ async def test_it_refuses_what_needs_a_configuration_or_a_role(lab: Lab) -> None
         await lab.stream(machine, "State/List", secret, tls=insecure())
 
 
-async def test_it_refuses_an_unknown_key_and_stays_as_it_is(lab: Lab) -> None:
+async def test_unknown_key_is_rejected_without_effect(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
     with pytest.raises(GRPCError, match="favouriteColour") as error:
         await lab.apply(machine, UNKNOWN_KEY)
@@ -50,34 +50,34 @@ async def test_it_refuses_an_unknown_key_and_stays_as_it_is(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("text", ["", ": :", "- 1", "\t", "machine: 7\n", "a: &a [*a]\n"])
-async def test_junk_is_refused_as_an_invalid_argument(lab: Lab, text: str) -> None:
+async def test_malformed_config_is_an_invalid_argument(lab: Lab, text: str) -> None:
     machine = await lab.in_maintenance("a", 11)
     with pytest.raises(GRPCError) as error:
         await lab.apply(machine, text)
     assert error.value.status is Status.INVALID_ARGUMENT
 
 
-async def test_a_dry_run_says_what_would_be_and_does_nothing(lab: Lab) -> None:
+async def test_dry_run_returns_diff_without_effect(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
-    answer = await lab.apply(machine, lab.configuration("a"), dry_run=True)
-    assert answer.mode == Mode.NO_REBOOT
-    assert answer.mode_details.startswith(
+    response = await lab.apply(machine, lab.configuration("a"), dry_run=True)
+    assert response.mode == Mode.NO_REBOOT
+    assert response.mode_details.startswith(
         "Dry run summary:\nApplied configuration without a reboot (skipped in dry-run).\nConfig diff:"
     )
-    assert "+    type: controlplane" in answer.mode_details
-    assert lab.secrets.trustd_token in answer.mode_details
+    assert "+    type: controlplane" in response.mode_details
+    assert lab.secrets.trustd_token in response.mode_details
     assert machine.describe()["stage"] == "maintenance"
     assert lab.events("configuration") == []
 
 
-async def test_a_configuration_with_another_machines_name_is_a_violation(lab: Lab) -> None:
+async def test_config_with_another_machines_name_is_a_violation(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
     await lab.in_maintenance("b", 12)
     await lab.apply(machine, lab.configuration("b"))
     assert [entry["belongs_to"] for entry in lab.journal.violations()] == ["b"]
 
 
-async def test_what_was_staged_in_memory_is_lost_with_the_power(lab: Lab) -> None:
+async def test_staged_config_is_lost_on_power_cycle_before_install(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
     await lab.apply(machine, lab.configuration("a"), Mode.STAGED)
     assert machine.describe()["stage"] == "maintenance"
@@ -87,7 +87,7 @@ async def test_what_was_staged_in_memory_is_lost_with_the_power(lab: Lab) -> Non
     assert lab.events("install") == []
 
 
-async def test_documents_that_are_not_enough_to_boot_with_leave_it_in_maintenance(lab: Lab) -> None:
+async def test_incomplete_config_keeps_maintenance_mode(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
     await lab.apply(machine, "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: other\n")
     assert machine.describe()["stage"] == "maintenance"

@@ -1,17 +1,17 @@
-"""Resets: which partitions are wiped, and what is left of the machine."""
+"""Resets: which partitions are wiped, and what remains on the machine."""
 
 import pytest
 from grpclib import GRPCError
+
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
-
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_apply import of_version
 from tests.simulator.machine.test_life import up
 
 
 def labels(*names: str) -> ResetRequest:
-    """A reset of single partitions, not graceful."""
+    """Return a non-graceful reset request for single partitions."""
     request = ResetRequest(reboot=True)
     for name in names:
         request.system_partitions_to_wipe.add(label=name, wipe=True)
@@ -19,7 +19,7 @@ def labels(*names: str) -> ResetRequest:
 
 
 @pytest.mark.parametrize(
-    ("version", "names", "why"),
+    ("version", "names", "error"),
     [
         ("v1.13.9", ("HOME",), "failed to get volume status"),
         ("v1.13.9", ("EPHEMERAL", "ETCD"), "is not located"),
@@ -28,22 +28,22 @@ def labels(*names: str) -> ResetRequest:
         ("v1.13.9", ("STATE", "EPHEMERAL"), ""),
     ],
 )
-async def test_a_release_wipes_the_partitions_that_it_has(
-    lab: Lab, version: str, names: tuple[str, ...], why: str
+async def test_reset_accepts_only_labels_of_the_version(
+    lab: Lab, version: str, names: tuple[str, ...], error: str
 ) -> None:
     machine = await of_version(lab, version)
-    if why:
-        with pytest.raises(GRPCError, match=why):
+    if error:
+        with pytest.raises(GRPCError, match=error):
             await lab.call(machine, "Reset", labels(*names))
         return
     boots = len(lab.events("boot"))
     await lab.call(machine, "Reset", labels(*names))
-    await until(lambda: len(lab.events("boot")) > boots and machine.session, "it comes back")
+    await until(lambda: len(lab.events("boot")) > boots and machine.session, "the next boot")
     assert machine.disk.installed and machine.version == version
     assert (machine.disk.configuration is None) == ("STATE" in names)
 
 
-async def test_wiping_ephemeral_loses_what_was_uploaded_and_a_machine_without_reboot_is_off(lab: Lab) -> None:
+async def test_wiping_ephemeral_without_reboot_deletes_snapshot_and_powers_off(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     await lab.call(machine, "EtcdRecover", Data(bytes=b"snapshot"))
     assert machine.snapshot.read_bytes() == b"snapshot"
@@ -54,14 +54,14 @@ async def test_wiping_ephemeral_loses_what_was_uploaded_and_a_machine_without_re
     assert not machine.snapshot.exists() and machine.disk.configuration
 
 
-async def test_a_reset_that_wipes_other_disks_leaves_the_system(lab: Lab) -> None:
+async def test_wiping_user_disks_keeps_the_system_disk(lab: Lab) -> None:
     machine = await up(lab, "a", 11)
     request = ResetRequest(reboot=True, mode=ResetRequest.USER_DISKS, user_disks_to_wipe=["/dev/sdb"])
     boots = len(lab.events("boot"))
     await lab.call(machine, "Reset", request)
-    await until(lambda: len(lab.events("boot")) > boots and machine.session and machine.session.cri, "it runs again")
+    await until(lambda: len(lab.events("boot")) > boots and machine.session and machine.session.cri, "the next boot")
     assert lab.events("wiped") == []
     request.mode = ResetRequest.SYSTEM_DISK
-    await until(lambda: lab.answers(machine), "its API")
+    await until(lambda: lab.answers(machine), "the API")
     with pytest.raises(GRPCError, match="SYSTEM_DISK doesn't support"):
         await lab.call(machine, "Reset", request)

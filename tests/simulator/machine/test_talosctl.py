@@ -1,4 +1,4 @@
-"""Talos's own client against simulated machines, where it is installed."""
+"""The real talosctl against simulated machines. Skipped if talosctl is not installed."""
 
 import asyncio
 import re
@@ -21,12 +21,12 @@ pytestmark = [
     pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH"),
 ]
 Talosctl = Callable[..., Awaitable[str]]
-LATE = {"seconds": 400.0}  # what talosctl follows is down for longer than it waits between two attempts
+LATE = {"seconds": 400.0}  # keeps the node down for longer than talosctl waits between two attempts
 
 
 @pytest_asyncio.fixture(loop_scope="module")
 async def talosctl(cluster: Lab, tmp_path: Path) -> AsyncIterator[Talosctl]:
-    """Run talosctl with a talosconfig for the cluster and return what it prints; it must succeed, or fail if told."""
+    """Run talosctl against the cluster and return its output. It must succeed, or fail if ``fails`` is set."""
     first = cluster.named("cp1").hardware.address
     client = client_certificate(cluster.secrets.os)
     config = tmp_path / "talosconfig"
@@ -58,7 +58,7 @@ async def test_version_members_services_and_memory(cluster: Lab, talosctl: Talos
     assert "4096" in await talosctl("memory")
 
 
-async def test_tables_have_their_columns(talosctl: Talosctl) -> None:
+async def test_resource_tables_have_columns(talosctl: Talosctl) -> None:
     async def table(kind: str) -> list[list[str]]:
         lines = (await talosctl("get", kind)).splitlines()
         return [line.split() for line in lines if not line.startswith("WARNING")]
@@ -71,20 +71,18 @@ async def test_tables_have_their_columns(talosctl: Talosctl) -> None:
         assert len(heading) > 5 and rows and all(len(row) > 5 for row in rows), kind
 
 
-async def test_health_passes_on_the_server(talosctl: Talosctl) -> None:
+async def test_server_side_health_check_passes(talosctl: Talosctl) -> None:
     assert "all k8s nodes to report ready: OK" in await talosctl("health", "--wait-timeout", "60s")
 
 
-async def test_health_passes_on_the_client_too(cluster: Lab, talosctl: Talosctl) -> None:
+async def test_client_side_health_check_passes(cluster: Lab, talosctl: Talosctl) -> None:
     control_planes = ",".join(cluster.named(name).hardware.address for name in ("cp1", "cp2", "cp3"))
     nodes = ("--control-plane-nodes", control_planes, "--worker-nodes", cluster.named("w1").hardware.address)
-    said = await talosctl("health", "--server=false", "--wait-timeout", "60s", *nodes)
-    assert "all k8s nodes to report schedulable: OK" in said
+    output = await talosctl("health", "--server=false", "--wait-timeout", "60s", *nodes)
+    assert "all k8s nodes to report schedulable: OK" in output
 
 
-async def test_configurations_can_be_shown_tried_dry_and_patched(
-    cluster: Lab, talosctl: Talosctl, tmp_path: Path
-) -> None:
+async def test_get_dry_run_and_patch_machine_config(cluster: Lab, talosctl: Talosctl, tmp_path: Path) -> None:
     assert "v1alpha1" in await talosctl("get", "machineconfig")
     assert "type: controlplane" in await talosctl("get", "mc", "v1alpha1", "-o", "yaml")
     file = tmp_path / "cp1.yaml"
@@ -93,7 +91,7 @@ async def test_configurations_can_be_shown_tried_dry_and_patched(
     assert "without a reboot" in await talosctl("patch", "mc", "-p", SYSCTL)
 
 
-async def test_a_machine_in_maintenance_takes_a_configuration(cluster: Lab, talosctl: Talosctl, tmp_path: Path) -> None:
+async def test_apply_config_in_maintenance_mode(cluster: Lab, talosctl: Talosctl, tmp_path: Path) -> None:
     machine = await cluster.in_maintenance("w2", 22)
     address = machine.hardware.address
     file = tmp_path / "w2.yaml"
@@ -104,60 +102,62 @@ async def test_a_machine_in_maintenance_takes_a_configuration(cluster: Lab, talo
     await until(lambda: machine.session and machine.session.kubelet.joined, "w2 joins")
 
 
-async def test_a_reboot_and_an_upgrade_are_followed_to_their_end(cluster: Lab, talosctl: Talosctl) -> None:
+async def test_reboot_upgrade_and_rollback_complete(cluster: Lab, talosctl: Talosctl) -> None:
     worker, machine = cluster.named("w1").hardware.address, cluster.named("w1")
     cluster.faults.set("w1", "reboot-late", **LATE)
     assert "post check passed" in await talosctl("reboot", "-n", worker, "--wait", "--timeout", "60s")
-    said = await talosctl("upgrade", "-n", worker, "--image", NEXT, "--timeout", "60s")
+    output = await talosctl("upgrade", "-n", worker, "--image", NEXT, "--timeout", "60s")
     if await follows_installer(talosctl):
-        assert "installation of v1.14.1 complete" in said and "node uncordoned" in said
+        assert "installation of v1.14.1 complete" in output and "node uncordoned" in output
     else:
-        assert "post check passed" in said
+        assert "post check passed" in output
     assert machine.version == "v1.14.1" and machine.describe()["schematic"] == SCHEMATIC
     assert "Talos-v1.14.1.efi" in await talosctl("get", "bootedentry", "-n", worker, "-o", "yaml")
     await talosctl("rollback", "-n", worker)
     await until(
-        lambda: machine.version == "v1.13.0" and machine.session and machine.session.kubelet.joined, "it is back"
+        lambda: machine.version == "v1.13.0" and machine.session and machine.session.kubelet.joined, "the rollback"
     )
     cluster.faults.clear("w1")
 
 
-async def test_an_upgrade_that_cannot_be_says_why(cluster: Lab, talosctl: Talosctl) -> None:
+async def test_failed_upgrade_reports_the_reason(cluster: Lab, talosctl: Talosctl) -> None:
     address = cluster.named("cp2").hardware.address
-    gone = await talosctl("upgrade", "-n", address, "--image", "ghcr.io/siderolabs/installer:v1.14.0", fails=True)
+    missing_output = await talosctl(
+        "upgrade", "-n", address, "--image", "ghcr.io/siderolabs/installer:v1.14.0", fails=True
+    )
     detailed = await follows_installer(talosctl)
-    assert ("NotFound" if detailed else "error validating installer image") in gone
-    far = NEXT.replace("v1.14.1", "v1.10.9")
+    assert ("NotFound" if detailed else "error validating installer image") in missing_output
+    too_old = NEXT.replace("v1.14.1", "v1.10.9")
     if detailed:
-        assert "is too far from v1.10.9" in await talosctl("upgrade", "-n", address, "--image", far, fails=True)
-    else:  # the older call returns before the installer runs, and the machine reboots into what it ran
+        assert "is too far from v1.10.9" in await talosctl("upgrade", "-n", address, "--image", too_old, fails=True)
+    else:  # the legacy RPC returns before the installer runs, and the machine reboots into its old version
         joined = len(cluster.events("kubelet-joined", "cp2"))
-        await talosctl("upgrade", "-n", address, "--image", far, "--wait=false")
+        await talosctl("upgrade", "-n", address, "--image", too_old, "--wait=false")
         await until(lambda: len(cluster.events("kubelet-joined", "cp2")) > joined, "cp2 is back", within=90)
         await until(lambda: all_healthy(cluster), "every member is connected")
         assert "the installer ended with exit code" in cluster.events("fatal", "cp2")[-1]["why"]
     assert cluster.events("boot", "cp2")[-1]["version"] == "v1.13.0"
 
 
-async def test_etcd_can_be_looked_after(cluster: Lab, talosctl: Talosctl) -> None:
+async def test_etcd_maintenance_commands_succeed(cluster: Lab, talosctl: Talosctl) -> None:
     assert "127." in await talosctl("etcd", "status")
     for command in (["alarm", "list"], ["alarm", "disarm"], ["defrag"], ["forfeit-leadership"]):
         await talosctl("etcd", *command)
     assert cluster.events("etcd-defragmented", "cp1")
 
 
-async def test_kubeconfig_and_snapshot_are_files(talosctl: Talosctl, tmp_path: Path) -> None:
+async def test_kubeconfig_and_snapshot_are_downloaded(talosctl: Talosctl, tmp_path: Path) -> None:
     await talosctl("kubeconfig", str(tmp_path / "kubeconfig"))
     assert "admin@demo" in (tmp_path / "kubeconfig").read_text()
     assert "snapshot info" in await talosctl("etcd", "snapshot", str(tmp_path / "snapshot"))
 
 
-async def test_a_control_plane_leaves_and_is_reset(cluster: Lab, talosctl: Talosctl) -> None:
+async def test_control_plane_leaves_etcd_and_resets(cluster: Lab, talosctl: Talosctl) -> None:
     machine, address = cluster.named("cp3"), cluster.named("cp3").hardware.address
     await until(lambda: all_healthy(cluster), "every member is connected")
     await talosctl("etcd", "leave", "-n", address)
     assert " cp3 " not in await talosctl("etcd", "members")
-    said = await talosctl("reset", "-n", address, "--graceful=false", "--reboot", "--timeout", "60s")
-    assert "post check passed" in said
+    output = await talosctl("reset", "-n", address, "--graceful=false", "--reboot", "--timeout", "60s")
+    assert "post check passed" in output
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
     assert cluster.journal.violations() == []

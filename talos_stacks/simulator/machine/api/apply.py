@@ -1,6 +1,4 @@
-"""ApplyConfiguration: which configurations a machine takes, when it reboots for one, what it forgets."""
-
-from typing import TYPE_CHECKING
+"""The ApplyConfiguration RPC: validation, apply modes, and when a change needs a reboot."""
 
 from grpclib import GRPCError, Status
 
@@ -12,20 +10,18 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call
 from talos_stacks.simulator.machine.api.maintenance import has_maintenance_service
-from talos_stacks.simulator.machine.api.roles import ADMIN
+from talos_stacks.simulator.machine.apid.roles import ADMIN
+from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import RefusedError, UnparsableError, check, diff, needs_reboot
 from talos_stacks.simulator.machine.settings import Settings
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
 Request = ApplyConfigurationRequest
 Mode = ApplyConfigurationRequest.Mode
-_TRY_TIMEOUT = 60.0  # simulated seconds until a tried configuration is taken back
+_TRY_TIMEOUT = 60.0  # simulated seconds until try mode reverts a configuration
 
 
 async def apply_configuration(call: Call) -> ApplyConfigurationResponse:
-    """Check, decide on the mode, persist, take into use; refuses what Talos refuses with Talos's codes."""
+    """Validate, choose the mode, persist and apply. Errors have the status codes that Talos returns."""
     session = call.session
     if session.applying.locked():
         raise GRPCError(Status.FAILED_PRECONDITION, "another apply configuration is already in progress")
@@ -35,23 +31,25 @@ async def apply_configuration(call: Call) -> ApplyConfigurationResponse:
         return _apply(session, call)
 
 
-def _apply_in_maintenance_service(session: "Session", request: ApplyConfigurationRequest) -> ApplyConfigurationResponse:
-    """Apply at once in each mode that is accepted. The answer names no mode, so it reads as REBOOT."""
+def _apply_in_maintenance_service(
+    session: BootSession, request: ApplyConfigurationRequest
+) -> ApplyConfigurationResponse:
+    """Apply immediately in every accepted mode. The response has no mode set, which decodes as REBOOT."""
     if request.mode not in (Request.AUTO, Request.REBOOT, Request.TRY):
         name = Mode.Name(request.mode).lower().replace("_", "-")
         raise GRPCError(
             Status.UNIMPLEMENTED, f"apply configuration --mode='{name}' is not supported in maintenance mode"
         )
-    text, settings, warnings = _checked(session, request)
+    text, settings, warnings = _validate(session, request)
     if request.dry_run:
         summary = "Dry run summary:\nNode is running in maintenance mode and does not have a config yet."
-        return _answer(Request.REBOOT, summary, warnings)
-    _note(session, settings, Request.NO_REBOOT, dry=False)
-    _take(session, request, Request.NO_REBOOT, text, settings)
-    return _answer(Request.REBOOT, "", warnings)
+        return _response(Request.REBOOT, summary, warnings)
+    _record(session, settings, Request.NO_REBOOT, dry_run=False)
+    _commit(session, request, Request.NO_REBOOT, text, settings)
+    return _response(Request.REBOOT, "", warnings)
 
 
-def _apply(session: "Session", call: Call) -> ApplyConfigurationResponse:
+def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
     request: ApplyConfigurationRequest = call.request
     rebooting = session.applied_with_reboot and _minor(session) >= releases.APPLY_ONCE
     if rebooting or session.ending.done():
@@ -62,29 +60,29 @@ def _apply(session: "Session", call: Call) -> ApplyConfigurationResponse:
         )
     if session.configured and ADMIN not in call.roles:
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
-    text, settings, warnings = _checked(session, request)
-    mode, details = _mode(session, request.mode, text, settings)
+    text, settings, warnings = _validate(session, request)
+    mode, details = _resolve_mode(session, request.mode, text, settings)
     if request.mode != Request.TRY:
-        session.try_mode.cancel()  # also when nothing else comes of it
-    _note(session, settings, mode, request.dry_run)
+        session.try_mode.cancel()  # even for a dry run
+    _record(session, settings, mode, request.dry_run)
     if request.dry_run:
         changes = diff(session.text, text) or "No changes."
-        return _answer(mode, f"Dry run summary:\n{details} (skipped in dry-run).\nConfig diff:\n\n{changes}", ())
+        return _response(mode, f"Dry run summary:\n{details} (skipped in dry-run).\nConfig diff:\n\n{changes}", ())
     if (request.mode, mode) == (Request.AUTO, Request.REBOOT):
-        details += f": {_why(session, text)}"
-    _take(session, request, mode, text, settings)
-    return _answer(mode, details, warnings)
+        details += f": {_reboot_required_message(session, text)}"
+    _commit(session, request, mode, text, settings)
+    return _response(mode, details, warnings)
 
 
-def _checked(session: "Session", request: ApplyConfigurationRequest) -> tuple[str, Settings, tuple[str, ...]]:
+def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple[str, Settings, tuple[str, ...]]:
     try:
         text = request.data.decode()
-        mode = "metal" if session.machine.hardware.platform == "metal" else "cloud"
+        mode = "metal" if session.hardware.platform == "metal" else "cloud"
         settings, warnings = check(text, session.entry.version, mode)
     except UnicodeDecodeError as error:
         raise GRPCError(Status.INVALID_ARGUMENT, "the configuration is not UTF-8 text") from error
     except RefusedError as error:
-        session.machine.record("configuration-refused")
+        session.record("configuration-refused")
         raise _rejection(session, error) from error
     if not settings.complete and session.configured:
         raise GRPCError(
@@ -95,7 +93,7 @@ def _checked(session: "Session", request: ApplyConfigurationRequest) -> tuple[st
     return text, settings, warnings
 
 
-def _rejection(session: "Session", error: RefusedError) -> GRPCError:
+def _rejection(session: BootSession, error: RefusedError) -> GRPCError:
     if not has_maintenance_service(session):
         return GRPCError(Status.INVALID_ARGUMENT, str(error))
     if isinstance(error, UnparsableError):
@@ -103,39 +101,41 @@ def _rejection(session: "Session", error: RefusedError) -> GRPCError:
     return GRPCError(Status.INVALID_ARGUMENT, f"configuration validation failed: {error}")
 
 
-def _mode(session: "Session", wanted: "Mode.ValueType", text: str, settings: Settings) -> "tuple[Mode.ValueType, str]":
-    never = _minor(session) >= releases.NEVER_REBOOTS
-    blocking = needs_reboot(session.settings, settings) if session.configured and not never else ()
-    if session.configured and never and wanted == Request.REBOOT:
+def _resolve_mode(
+    session: BootSession, requested: "Mode.ValueType", text: str, settings: Settings
+) -> "tuple[Mode.ValueType, str]":
+    never_reboots = _minor(session) >= releases.NEVER_REBOOTS
+    reboot_paths = needs_reboot(session.settings, settings) if session.configured and not never_reboots else ()
+    if session.configured and never_reboots and requested == Request.REBOOT:
         raise GRPCError(Status.UNIMPLEMENTED, "applying a configuration with a reboot is no longer supported")
-    if not session.configured and wanted == Request.REBOOT:
-        wanted = Request.NO_REBOOT
-    if wanted == Request.STAGED:
-        return wanted, "Staged configuration to be applied after the next reboot"
-    if wanted in (Request.TRY, Request.NO_REBOOT) and blocking:
-        raise GRPCError(Status.INVALID_ARGUMENT, _why(session, text))
-    if wanted == Request.REBOOT or (wanted == Request.AUTO and blocking):
+    if not session.configured and requested == Request.REBOOT:
+        requested = Request.NO_REBOOT
+    if requested == Request.STAGED:
+        return requested, "Staged configuration to be applied after the next reboot"
+    if requested in (Request.TRY, Request.NO_REBOOT) and reboot_paths:
+        raise GRPCError(Status.INVALID_ARGUMENT, _reboot_required_message(session, text))
+    if requested == Request.REBOOT or (requested == Request.AUTO and reboot_paths):
         return Request.REBOOT, "Applied configuration with a reboot"
-    if wanted == Request.TRY:
-        return wanted, "Applied configuration without a reboot\nThe config is applied in 'try' mode"
+    if requested == Request.TRY:
+        return requested, "Applied configuration without a reboot\nThe config is applied in 'try' mode"
     return Request.NO_REBOOT, "Applied configuration without a reboot"
 
 
-def _minor(session: "Session") -> int:
+def _minor(session: BootSession) -> int:
     return releases.minor(session.entry.version)
 
 
-def _why(session: "Session", text: str) -> str:
+def _reboot_required_message(session: BootSession, text: str) -> str:
     return f"this config change can't be applied in immediate mode\ndiff:\n{diff(session.text, text)}"
 
 
-def _take(
-    session: "Session", request: ApplyConfigurationRequest, mode: "Mode.ValueType", text: str, settings: Settings
+def _commit(
+    session: BootSession, request: ApplyConfigurationRequest, mode: "Mode.ValueType", text: str, settings: Settings
 ) -> None:
     if mode != Request.TRY:
-        if session.machine.disk.installed and session.machine.fault("full-disk"):
+        if session.machine.disk.installed and session.fault("full-disk"):
             raise GRPCError(Status.UNKNOWN, "error writing the configuration: no space left on device")
-        session.keep(text)
+        session.persist_config(text)
     if mode == Request.TRY:
         seconds = request.try_mode_timeout.ToTimedelta().total_seconds() if request.HasField("try_mode_timeout") else 0
         session.try_mode.start(seconds or _TRY_TIMEOUT)
@@ -146,9 +146,9 @@ def _take(
         session.end("reboot")
 
 
-def _note(session: "Session", settings: Settings, mode: "Mode.ValueType", dry: bool) -> None:
-    if not dry:
-        session.machine.record(
+def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType", dry_run: bool) -> None:
+    if not dry_run:
+        session.record(
             "configuration",
             mode=Request.Mode.Name(mode),
             hostname=settings.hostname or "",
@@ -157,5 +157,5 @@ def _note(session: "Session", settings: Settings, mode: "Mode.ValueType", dry: b
         )
 
 
-def _answer(mode: "Mode.ValueType", details: str, warnings: tuple[str, ...]) -> ApplyConfigurationResponse:
+def _response(mode: "Mode.ValueType", details: str, warnings: tuple[str, ...]) -> ApplyConfigurationResponse:
     return ApplyConfigurationResponse(messages=[ApplyConfiguration(mode=mode, mode_details=details, warnings=warnings)])

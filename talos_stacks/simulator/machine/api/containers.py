@@ -1,22 +1,19 @@
-"""The calls about processes: Containers, Logs and ServiceRestart.
+"""The Containers, Logs and ServiceRestart RPCs.
 
 Sources: Talos v1.13.9 v1alpha1_server.go and internal/pkg/containers/cri/cri.go.
 """
 
 from collections.abc import AsyncIterator, Iterator, Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import common_pb2, machine_pb2
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.boot_session import BootSession
+from talos_stacks.simulator.machine.controllers.user_pods import UserPod, name_of
 from talos_stacks.simulator.machine.documents import section
-from talos_stacks.simulator.machine.services.pods import Container
-from talos_stacks.simulator.machine.services.user_pods import UserPod, name_of
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.pods import Container
 
 _NAMESPACE = "k8s.io"
 
@@ -25,13 +22,13 @@ async def containers(call: Call) -> machine_pb2.ContainersResponse:
     """List the sandbox and the container of each static pod."""
     if (call.request.namespace, call.request.driver) != (_NAMESPACE, common_pb2.CRI):
         raise GRPCError(Status.UNIMPLEMENTED, "only the containers of Kubernetes are simulated")
-    found = [info for container in call.session.containers for info in _listed(call.session, container)]
-    found += [info for pod in call.session.user_pods.started.values() for info in _of_user(call.session, pod)]
-    return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=found)])
+    infos = [info for container in call.session.containers for info in _control_plane_infos(call.session, container)]
+    infos += [info for pod in call.session.user_pods.started.values() for info in _user_pod_infos(call.session, pod)]
+    return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=infos)])
 
 
 async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
-    """Return the end of the log of the kubelet or of a static pod's container."""
+    """Stream the last lines of the log of the kubelet or of a static pod's container."""
     request, session = call.request, call.session
     now = datetime.now(UTC)
     if request.id == "kubelet":
@@ -42,7 +39,9 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
         lines = []  # simulated controllers never fail
     elif request.namespace != _NAMESPACE:
         raise GRPCError(Status.UNIMPLEMENTED, f"the log of {request.id} is not simulated")
-    elif container := next((each for each in session.containers if _path(session, each) == request.id), None):
+    elif container := next(
+        (candidate for candidate in session.containers if _container_id(session, candidate) == request.id), None
+    ):
         lines = [f"{now:%Y-%m-%dT%H:%M:%S.%fZ} stderr F {line}" for line in container.log().splitlines()]
     else:
         raise GRPCError(Status.UNKNOWN, f'container "{request.id}" not found')
@@ -58,37 +57,37 @@ async def restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
     return machine_pb2.ServiceRestartResponse(messages=[machine_pb2.ServiceRestart(resp='Service "kubelet" restarted')])
 
 
-def _listed(session: "Session", container: Container) -> Iterator[machine_pb2.ContainerInfo]:
-    path = _path(session, container)
-    yield _sandbox(path.partition(":")[0])
-    yield _container(path, container.pod.image, running=container.running)
+def _control_plane_infos(session: BootSession, container: Container) -> Iterator[machine_pb2.ContainerInfo]:
+    container_id = _container_id(session, container)
+    yield _sandbox(container_id.partition(":")[0])
+    yield _container(container_id, container.pod.image, running=container.running)
 
 
-def _of_user(session: "Session", pod: UserPod) -> Iterator[machine_pb2.ContainerInfo]:
+def _user_pod_infos(session: BootSession, pod: UserPod) -> Iterator[machine_pb2.ContainerInfo]:
     name = f"{name_of(pod.manifest)}-{session.hostname}"
     yield _sandbox(name)
     for spec in section(pod.manifest.get("spec")).get("containers") or ():
-        path = f"{name}:{spec.get('name')}:{pod.pid:012x}"
-        yield _container(path, spec.get("image", ""), running=pod.running, pid=pod.pid)
+        container_id = f"{name}:{spec.get('name')}:{pod.pid:012x}"
+        yield _container(container_id, spec.get("image", ""), running=pod.running, pid=pod.pid)
 
 
 def _sandbox(pod: str) -> machine_pb2.ContainerInfo:
     return machine_pb2.ContainerInfo(namespace=_NAMESPACE, id=pod, pod_id=pod, name=pod, status="SANDBOX_READY")
 
 
-def _container(path: str, image: str, *, running: bool, pid: int = 0) -> machine_pb2.ContainerInfo:
-    pod, name, _ = path.split(":")
+def _container(container_id: str, image: str, *, running: bool, pid: int = 0) -> machine_pb2.ContainerInfo:
+    pod, name, _ = container_id.split(":")
     status = "CONTAINER_RUNNING" if running else "CONTAINER_EXITED"
     return machine_pb2.ContainerInfo(
-        namespace=_NAMESPACE, id=path, pod_id=pod, name=name, image=image, status=status, pid=pid
+        namespace=_NAMESPACE, id=container_id, pod_id=pod, name=name, image=image, status=status, pid=pid
     )
 
 
-def _path(session: "Session", container: Container) -> str:
+def _container_id(session: BootSession, container: Container) -> str:
     return f"kube-system/{container.pod.name}-{session.hostname}:{container.pod.name}:{container.id[:12]}"
 
 
-CONTAINERS: Mapping[str, Implementation] = {
+CONTAINERS: Mapping[str, RpcHandler] = {
     "/machine.MachineService/Containers": containers,
     "/machine.MachineService/Logs": logs,
     "/machine.MachineService/ServiceRestart": restart_service,

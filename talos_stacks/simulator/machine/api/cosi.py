@@ -1,4 +1,4 @@
-"""The resource API (cosi.resource.State), reading half: enough for ``talosctl get`` and for watching."""
+"""The read-only part of the COSI resource API (cosi.resource.State), as needed for ``talosctl get`` and watches."""
 
 import asyncio
 import json
@@ -9,17 +9,17 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen import cosi_pb2
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
-from talos_stacks.simulator.machine.api.roles import ADMIN
-from talos_stacks.simulator.machine.resources.base import Item, Kind, singular
-from talos_stacks.simulator.machine.resources.machine import KINDS
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.apid.roles import ADMIN
+from talos_stacks.simulator.machine.resources.base import Item, ResourceType, singular
+from talos_stacks.simulator.machine.resources.machine import RESOURCE_TYPES
 
-_POLL = 0.2  # real seconds between two looks of a watch
+_POLL = 0.2  # real seconds between two polls of a watch
 _DEFINITIONS = "ResourceDefinitions.meta.cosi.dev"
 
 
 def _definitions(_: object) -> Iterator[Item]:
-    for kind in (*KINDS, _META):
+    for kind in (*RESOURCE_TYPES, _META):
         short = kind.type.partition(".")[0]
         sensitivity = "sensitive" if kind.sensitive else "non-sensitive"
         names = sorted({*kind.names, *kind.aliases, kind.type.lower()})
@@ -34,7 +34,7 @@ def _definitions(_: object) -> Iterator[Item]:
             ],
             sensitivity=int(kind.sensitive),  # type: ignore[arg-type]
         )
-        shown = {
+        yaml_spec = {
             "type": kind.type,
             "displayType": spec.display_type,
             "aliases": names,
@@ -42,15 +42,15 @@ def _definitions(_: object) -> Iterator[Item]:
             "printColumns": [{"name": name, "jsonPath": path} for name, path in kind.columns],
             "sensitivity": sensitivity if kind.sensitive else "",
         }
-        yield Item(kind.type.lower(), spec.SerializeToString(), json.dumps(shown))
+        yield Item(kind.type.lower(), spec.SerializeToString(), json.dumps(yaml_spec))
 
 
-_META = Kind(_DEFINITIONS, "meta", ("rd",), _definitions)
-_BY_TYPE: Mapping[str, Kind] = {kind.type: kind for kind in (*KINDS, _META)}
+_META = ResourceType(_DEFINITIONS, "meta", ("rd",), _definitions)
+_BY_TYPE: Mapping[str, ResourceType] = {kind.type: kind for kind in (*RESOURCE_TYPES, _META)}
 
 
 async def get(call: Call) -> cosi_pb2.GetResponse:
-    """One resource; NotFound when there is none."""
+    """Return one resource, or fail with NOT_FOUND."""
     for resource in _resources(call):
         if resource.metadata.id == call.request.id:
             return cosi_pb2.GetResponse(resource=resource)
@@ -61,26 +61,28 @@ async def get(call: Call) -> cosi_pb2.GetResponse:
 
 
 async def list_resources(call: Call) -> AsyncIterator[cosi_pb2.ListResponse]:
-    """Every resource of a type."""
+    """Stream every resource of a type."""
     for resource in _resources(call):
         yield cosi_pb2.ListResponse(resource=resource)
 
 
 async def watch(call: Call) -> AsyncIterator[cosi_pb2.WatchResponse]:
-    """What is there, then every change until the session ends."""
+    """Stream the current resources, then every change until the boot session ends."""
     request = call.request
-    seen: dict[str, cosi_pb2.Resource] = {}
+    previous: dict[str, cosi_pb2.Resource] = {}
     first = True
-    yield cosi_pb2.WatchResponse()  # says that the watch is set up
+    yield cosi_pb2.WatchResponse()  # acknowledges that the watch is established
     while not call.session.ending.done():
-        now = {r.metadata.id: r for r in _resources(call) if not request.HasField("id") or r.metadata.id == request.id}
-        events = list(_changes(seen, now)) if not first or _shows_first(request) else []
-        if first and request.HasField("id") and not now:
+        current = {
+            r.metadata.id: r for r in _resources(call) if not request.HasField("id") or r.metadata.id == request.id
+        }
+        events = list(_changes(previous, current)) if not first or _wants_initial_state(request) else []
+        if first and request.HasField("id") and not current:
             missing = cosi_pb2.Metadata(namespace=request.namespace, type=request.type, id=request.id, phase="running")
             events.append(cosi_pb2.Event(event_type=cosi_pb2.DESTROYED, resource=cosi_pb2.Resource(metadata=missing)))
         if first and not request.HasField("id") and request.options.bootstrap_contents:
             events.append(cosi_pb2.Event(event_type=cosi_pb2.BOOTSTRAPPED))
-        seen, first = now, False
+        previous, first = current, False
         for event in events if not request.options.aggregated else ():
             yield cosi_pb2.WatchResponse(event=[event])
         if events and request.options.aggregated:
@@ -88,17 +90,19 @@ async def watch(call: Call) -> AsyncIterator[cosi_pb2.WatchResponse]:
         await asyncio.sleep(_POLL)
 
 
-def _shows_first(request: cosi_pb2.WatchRequest) -> bool:
+def _wants_initial_state(request: cosi_pb2.WatchRequest) -> bool:
     return request.HasField("id") or request.options.bootstrap_contents
 
 
-def _changes(before: Mapping[str, cosi_pb2.Resource], now: Mapping[str, cosi_pb2.Resource]) -> Iterator[cosi_pb2.Event]:
-    for name, resource in now.items():
+def _changes(
+    before: Mapping[str, cosi_pb2.Resource], current: Mapping[str, cosi_pb2.Resource]
+) -> Iterator[cosi_pb2.Event]:
+    for name, resource in current.items():
         if name not in before:
             yield cosi_pb2.Event(event_type=cosi_pb2.CREATED, resource=resource)
         elif before[name].metadata.version != resource.metadata.version:
             yield cosi_pb2.Event(event_type=cosi_pb2.UPDATED, resource=resource, old=before[name])
-    for name in before.keys() - now.keys():
+    for name in before.keys() - current.keys():
         yield cosi_pb2.Event(event_type=cosi_pb2.DESTROYED, resource=before[name])
 
 
@@ -125,7 +129,7 @@ def _resources(call: Call) -> Iterator[cosi_pb2.Resource]:
         yield cosi_pb2.Resource(metadata=metadata, spec=cosi_pb2.Spec(proto_spec=item.proto, yaml_spec=item.yaml))
 
 
-COSI: Mapping[str, Implementation] = {
+COSI: Mapping[str, RpcHandler] = {
     "/cosi.resource.State/Get": get,
     "/cosi.resource.State/List": list_resources,
     "/cosi.resource.State/Watch": watch,

@@ -1,10 +1,10 @@
-"""Every call to a machine passes here: faults, who asks, for which machine, may they, what came of it."""
+"""Route each Talos API call: inject faults, identify the caller, proxy, authorize, and record the result."""
 
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from google.protobuf.message import Message
 from grpclib import GRPCError, Status
@@ -20,83 +20,77 @@ from talos_stacks.clients.talos.gen import (
     storage_grpc,
 )
 from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.api import relay
 from talos_stacks.simulator.machine.api.maintenance import check_maintenance_call, has_maintenance_service
-from talos_stacks.simulator.machine.api.roles import IMPERSONATOR, KNOWN, READER, ROLE_METADATA, may_call
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.apid import relay
+from talos_stacks.simulator.machine.apid.roles import IMPERSONATOR, KNOWN_ROLES, READER, ROLE_METADATA, can_call
+from talos_stacks.simulator.machine.boot_session import BootSession
 
 
 @dataclass(frozen=True)
 class Call:
-    """One call as its implementation sees it."""
+    """One call, as passed to its handler. ``chunks`` holds every request message of a client stream."""
 
-    session: "Session"
+    session: BootSession
     request: Any
     roles: frozenset[str] = field(default=frozenset())
     chunks: tuple[Any, ...] = ()
 
 
-Implementation = Callable[[Call], Awaitable[Message]] | Callable[[Call], AsyncIterator[Message]]
+RpcHandler = Callable[[Call], Awaitable[Message]] | Callable[[Call], AsyncIterator[Message]]
 _BASES = (
     *(machine_grpc.MachineServiceBase, storage_grpc.StorageServiceBase, cluster_grpc.ClusterServiceBase),
     *(image_grpc.ImageServiceBase, lifecycle_grpc.LifecycleServiceBase, cosi_grpc.StateBase),
 )
-_NEWER = ("/machine.LifecycleService/", "/machine.ImageService/")
+_LIFECYCLE_SERVICES = ("/machine.LifecycleService/", "/machine.ImageService/")
 
 
-class _Hollow:
-    """Stands in for an implementation where only the types of the methods are wanted."""
+class _PlaceholderService:
+    """A placeholder service, used to read the method signatures from the generated base classes."""
 
     def __getattr__(self, name: str) -> None:
         return None
 
 
-def _declared() -> dict[str, Handler]:
+def _declared_methods() -> dict[str, Handler]:
     methods: dict[str, Handler] = {}
     for base in _BASES:
-        methods.update(base.__mapping__(_Hollow()))  # type: ignore[arg-type]
+        methods.update(base.__mapping__(_PlaceholderService()))  # type: ignore[arg-type]
     return methods
 
 
-METHODS: Mapping[str, Handler] = _declared()
+METHODS: Mapping[str, Handler] = _declared_methods()
 
 
-def serve(session: "Session", implementations: Mapping[str, Implementation]) -> dict[str, Handler]:
-    """The methods of one session for grpclib; a declared method without an implementation is Unimplemented."""
+def serve(session: BootSession, implementations: Mapping[str, RpcHandler]) -> dict[str, Handler]:
+    """Bind the handlers to a boot session for grpclib. A declared method without a handler returns UNIMPLEMENTED."""
     return {
         path: Handler(partial(_serve, session, path, implementations.get(path)), *handler[1:])
         for path, handler in METHODS.items()
     }
 
 
-async def _serve(
-    session: "Session", path: str, implementation: Implementation | None, stream: Stream[Any, Any]
-) -> None:
-    if METHODS[path].cardinality.server_streaming:  # may last as long as the machine does
+async def _serve(session: BootSession, path: str, implementation: RpcHandler | None, stream: Stream[Any, Any]) -> None:
+    if METHODS[path].cardinality.server_streaming:  # a stream can stay open until the machine goes down
         return await _handle(session, path, implementation, stream)
-    with session.api_port.answering():
+    with session.api_port.track_call():
         return await _handle(session, path, implementation, stream)
 
 
-async def _handle(
-    session: "Session", path: str, implementation: Implementation | None, stream: Stream[Any, Any]
-) -> None:
+async def _handle(session: BootSession, path: str, implementation: RpcHandler | None, stream: Stream[Any, Any]) -> None:
     machine = session.machine
-    lost = machine.world.faults.drops(machine.name)
-    after = bool(machine.fault_value("drop", "answer"))
+    lost = session.simulation.faults.drops(machine.name)
+    drops_response = bool(machine.fault_value("drop", "answer"))
     code = Status.OK.name
     extra: dict[str, object] = {"lost": True} if lost else {}
-    if session.configured and stream.metadata and (nodes := _relayed(stream.metadata)):
+    if session.configured and stream.metadata and (nodes := _proxy_targets(stream.metadata)):
         extra["relayed"] = nodes
     try:
-        if lost and not after:
-            return _cut(stream)
-        await machine.world.clock.sleep(machine.fault_value("delay", "seconds"))
-        await _answer(session, path, implementation, stream)
+        if lost and not drops_response:
+            return _abort_connection(stream)
+        await session.clock.sleep(machine.fault_value("delay", "seconds"))
+        await _respond(session, path, implementation, stream)
         if lost:
-            _cut(stream)
+            _abort_connection(stream)
     except GRPCError as error:
         code = error.status.name
         raise
@@ -108,8 +102,8 @@ async def _handle(
     return None
 
 
-async def _answer(
-    session: "Session", path: str, implementation: Implementation | None, stream: Stream[Any, Any]
+async def _respond(
+    session: BootSession, path: str, implementation: RpcHandler | None, stream: Stream[Any, Any]
 ) -> None:
     roles = _roles(session, stream)
     chunks = tuple([chunk async for chunk in stream])
@@ -118,11 +112,11 @@ async def _answer(
     metadata = stream.metadata
     assert metadata is not None  # noqa: S101 - grpclib sets it before it calls a handler
     nodes = relay.targets(path, metadata) if session.configured else None
-    if nodes == (session.machine.hardware.address,) and session.api_port.relay is None:
-        nodes = None  # a machine that passes nothing on still answers for itself
+    if nodes == (session.hardware.address,) and session.api_port.relay is None:
+        nodes = None  # a machine that cannot proxy still serves calls that target itself
     if nodes:
         return await _relay(session, path, nodes, "nodes" in metadata, chunks[0], roles, stream)
-    _admit(session, path, roles)
+    _authorize(session, path, roles)
     if implementation is None:
         raise GRPCError(Status.UNIMPLEMENTED, f"method {path.rpartition('/')[2]} is not simulated")
     result = implementation(Call(session, chunks[0], roles, chunks))
@@ -133,18 +127,18 @@ async def _answer(
     return None
 
 
-def _admit(session: "Session", path: str, roles: frozenset[str]) -> None:
-    """Reject a call that this version does not serve in this mode, then one that the roles may not make."""
+def _authorize(session: BootSession, path: str, roles: frozenset[str]) -> None:
+    """Reject a call that this Talos version does not serve in its current mode, or that the roles do not permit."""
     if has_maintenance_service(session):
         check_maintenance_call(path)
-    elif path.startswith(_NEWER) and releases.minor(session.entry.version) < releases.LIFECYCLE_SERVICE:
+    elif path.startswith(_LIFECYCLE_SERVICES) and releases.minor(session.entry.version) < releases.LIFECYCLE_SERVICE:
         raise GRPCError(Status.UNIMPLEMENTED, f"unknown service {path.split('/')[1]}")
-    elif not may_call(path, roles):
+    elif not can_call(path, roles):
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
 
 
 async def _relay(
-    session: "Session",
+    session: BootSession,
     path: str,
     nodes: tuple[str, ...],
     many: bool,
@@ -153,12 +147,12 @@ async def _relay(
     stream: Stream[Any, Any],
 ) -> None:
     handler = METHODS[path]
-    assert stream.metadata is not None  # noqa: S101 - as above
+    assert stream.metadata is not None  # noqa: S101 - grpclib sets it before it calls a handler
     if session.api_port.relay is None:
         raise GRPCError(Status.PERMISSION_DENIED, "no request forwarding")
     if many and not handler.cardinality.server_streaming:
-        answer = await session.api_port.relay.gather(nodes, path, handler, request, stream.metadata, roles)
-        return await stream.send_message(answer)
+        response = await session.api_port.relay.gather(nodes, path, handler, request, stream.metadata, roles)
+        return await stream.send_message(response)
     for node in nodes:
         try:
             async for message in session.api_port.relay.forward(node, path, handler, request, stream.metadata, roles):
@@ -170,21 +164,23 @@ async def _relay(
     return None
 
 
-def _roles(session: "Session", stream: Stream[Any, Any]) -> frozenset[str]:
+def _roles(session: BootSession, stream: Stream[Any, Any]) -> frozenset[str]:
     if not session.configured:
         return frozenset({READER})
     subject = (stream.peer.cert() or {}).get("subject", ()) if stream.peer else ()
-    own = frozenset(value for part in subject for key, value in part if key == "organizationName") & KNOWN
-    if IMPERSONATOR in own and stream.metadata and ROLE_METADATA in stream.metadata:
-        return frozenset(str(role) for role in stream.metadata.getall(ROLE_METADATA)) & KNOWN
-    return own
+    certificate_roles = (
+        frozenset(value for part in subject for key, value in part if key == "organizationName") & KNOWN_ROLES
+    )
+    if IMPERSONATOR in certificate_roles and stream.metadata and ROLE_METADATA in stream.metadata:
+        return frozenset(str(role) for role in stream.metadata.getall(ROLE_METADATA)) & KNOWN_ROLES
+    return certificate_roles
 
 
-def _relayed(metadata: Any) -> list[str]:
+def _proxy_targets(metadata: Any) -> list[str]:
     return (
         [] if "proxyfrom" in metadata else [str(node) for key in ("node", "nodes") for node in metadata.getall(key, [])]
     )
 
 
-def _cut(stream: Stream[Any, Any]) -> None:
+def _abort_connection(stream: Stream[Any, Any]) -> None:
     stream._stream._transport.abort()

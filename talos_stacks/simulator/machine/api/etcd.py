@@ -1,6 +1,6 @@
-"""The etcd calls of the machine API, answered by the real etcd.
+"""The etcd RPCs of the Talos API, backed by the real etcd.
 
-Codes and texts are those of the recordings in tests/contract, and of the handlers in Talos's v1alpha1_server.go.
+Status codes and messages come from the recordings in tests/contract and from Talos's v1alpha1_server.go.
 """
 
 import asyncio
@@ -13,10 +13,10 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
-from talos_stacks.simulator.machine.api.lifecycle import control_plane_only
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.api.lifecycle import require_control_plane
+from talos_stacks.simulator.machine.etcd_client import EtcdError, EtcdUnreachableError, Member
 from talos_stacks.simulator.machine.services.etcd import Etcd
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, EtcdUnreachableError, Member
 
 T = TypeVar("T")
 _PATH = "/machine.MachineService"
@@ -31,7 +31,7 @@ async def _query(call: Call, name: str, query: Callable[[Etcd], Awaitable[T]], p
     While no endpoint answers, the call hangs until the caller's deadline (recording controlplane-before-bootstrap).
     The errors of that client carry no gRPC status, so each one reaches the caller as UNKNOWN, after ``prefix``.
     """
-    control_plane_only(call, name)
+    require_control_plane(call, name)
     while True:
         try:
             with contextlib.suppress(EtcdUnreachableError):
@@ -46,11 +46,11 @@ async def member_list(call: Call) -> machine_pb2.EtcdMemberListResponse:
     """List the members. ``query_local`` only chooses the endpoint: the read needs a leader either way."""
 
     async def query(etcd: Etcd) -> tuple[Member, ...]:
-        gateway = etcd.local() if call.request.query_local else etcd.cluster()
-        return await gateway.requiring_leader().members()
+        client = etcd.local() if call.request.query_local else etcd.cluster()
+        return await client.requiring_leader().members()
 
     members = await _query(call, "member list", query)
-    found = [
+    entries = [
         machine_pb2.EtcdMember(
             id=member.id,
             hostname=member.name,
@@ -60,33 +60,33 @@ async def member_list(call: Call) -> machine_pb2.EtcdMemberListResponse:
         )
         for member in members
     ]
-    message = machine_pb2.EtcdMembers(legacy_members=[member.name for member in members], members=found)
+    message = machine_pb2.EtcdMembers(legacy_members=[member.name for member in members], members=entries)
     return machine_pb2.EtcdMemberListResponse(messages=[message])
 
 
 async def status(call: Call) -> machine_pb2.EtcdStatusResponse:
-    """What this member says of itself."""
-    said = await _query(call, "etcd status", lambda etcd: etcd.local().status(), "failed to query etcd status: ")
+    """Return the status of the local member."""
+    raw = await _query(call, "etcd status", lambda etcd: etcd.local().status(), "failed to query etcd status: ")
     numbers = {
-        ours: int(said.get(theirs, 0))
-        for ours, theirs in (
+        field: int(raw.get(key, 0))
+        for field, key in (
             *(("db_size", "dbSize"), ("db_size_in_use", "dbSizeInUse"), ("leader", "leader")),
             *(("raft_index", "raftIndex"), ("raft_term", "raftTerm"), ("raft_applied_index", "raftAppliedIndex")),
         )
     }
     member = machine_pb2.EtcdMemberStatus(
-        protocol_version=str(said.get("version", "")),
-        errors=said.get("errors", ()),
-        is_learner=bool(said.get("isLearner", False)),
-        member_id=int(said["header"]["member_id"]),
-        storage_version=str(said.get("storageVersion", "")),
+        protocol_version=str(raw.get("version", "")),
+        errors=raw.get("errors", ()),
+        is_learner=bool(raw.get("isLearner", False)),
+        member_id=int(raw["header"]["member_id"]),
+        storage_version=str(raw.get("storageVersion", "")),
         **numbers,
     )
     return machine_pb2.EtcdStatusResponse(messages=[machine_pb2.EtcdStatus(member_status=member)])
 
 
 async def remove_member(call: Call) -> machine_pb2.EtcdRemoveMemberByIDResponse:
-    """Take a member out by its id; NotFound when there is none."""
+    """Remove a member by ID, or fail with NOT_FOUND."""
     member = call.request.member_id
     prefix = f"failed to remove member {member}: "
 
@@ -103,13 +103,13 @@ async def remove_member(call: Call) -> machine_pb2.EtcdRemoveMemberByIDResponse:
 
 
 async def leave_cluster(call: Call) -> machine_pb2.EtcdLeaveClusterResponse:
-    """Leave, stop etcd, lose its data."""
+    """Leave the cluster, stop etcd and delete its data."""
     await _query(call, "etcd leave", Etcd.leave, "failed to leave cluster: ")
     return machine_pb2.EtcdLeaveClusterResponse(messages=[machine_pb2.EtcdLeaveCluster()])
 
 
 async def forfeit_leadership(call: Call) -> machine_pb2.EtcdForfeitLeadershipResponse:
-    """Hand the lead over; says to whom, or nothing when this member does not lead."""
+    """Transfer leadership. The response names the new leader, and is empty if this member is not the leader."""
     successor = await _query(call, "etcd forfeit leadership", _forfeit, "failed to forfeit leadership: ")
     return machine_pb2.EtcdForfeitLeadershipResponse(messages=[machine_pb2.EtcdForfeitLeadership(member=successor)])
 
@@ -144,30 +144,30 @@ async def snapshot(call: Call) -> AsyncIterator[Data]:
 
 
 async def recover(call: Call) -> machine_pb2.EtcdRecoverResponse:
-    """Keep a snapshot for a bootstrap from it; the whole of it has arrived before this is called."""
-    control_plane_only(call, "etcd recover")
+    """Store a snapshot for a later bootstrap. The dispatcher has already received all of its chunks."""
+    require_control_plane(call, "etcd recover")
     if not call.session.cri:
         raise GRPCError(Status.FAILED_PRECONDITION, "etcd service is not ready for recovery yet")
     call.session.machine.snapshot.write_bytes(b"".join(chunk.bytes for chunk in call.chunks))
-    call.session.machine.record("etcd-snapshot-uploaded")
+    call.session.record("etcd-snapshot-uploaded")
     return machine_pb2.EtcdRecoverResponse(messages=[machine_pb2.EtcdRecover()])
 
 
 async def defragment(call: Call) -> machine_pb2.EtcdDefragmentResponse:
-    """Defragment this member alone."""
+    """Defragment the local member."""
     await _query(call, "etcd defragment", lambda etcd: etcd.local().defragment(), "failed to defragment etcd: ")
-    call.session.machine.record("etcd-defragmented")
+    call.session.record("etcd-defragmented")
     return machine_pb2.EtcdDefragmentResponse(messages=[machine_pb2.EtcdDefragment()])
 
 
 async def alarm_list(call: Call) -> machine_pb2.EtcdAlarmListResponse:
-    """The alarms that are raised, of all members."""
+    """List the active alarms of all members."""
     message = machine_pb2.EtcdAlarm(member_alarms=await _alarms(call, disarm=False))
     return machine_pb2.EtcdAlarmListResponse(messages=[message])
 
 
 async def alarm_disarm(call: Call) -> machine_pb2.EtcdAlarmDisarmResponse:
-    """End the alarms, and say which those were."""
+    """Disarm all alarms and return them."""
     message = machine_pb2.EtcdAlarmDisarm(member_alarms=await _alarms(call, disarm=True))
     return machine_pb2.EtcdAlarmDisarmResponse(messages=[message])
 
@@ -182,7 +182,7 @@ async def _alarms(call: Call, *, disarm: bool) -> list[machine_pb2.EtcdMemberAla
     return [machine_pb2.EtcdMemberAlarm(member_id=member, alarm=kinds.Value(kind)) for member, kind in raised]
 
 
-ETCD: Mapping[str, Implementation] = {
+ETCD: Mapping[str, RpcHandler] = {
     f"{_PATH}/EtcdMemberList": member_list,
     f"{_PATH}/EtcdStatus": status,
     f"{_PATH}/EtcdRemoveMemberByID": remove_member,

@@ -1,11 +1,11 @@
-"""The machine API, put together: which function answers which call."""
+"""The table of all RPC handlers, by method path."""
 
 from collections.abc import Mapping
 
 from talos_stacks.simulator.machine.api.apply import apply_configuration
 from talos_stacks.simulator.machine.api.containers import CONTAINERS
 from talos_stacks.simulator.machine.api.cosi import COSI
-from talos_stacks.simulator.machine.api.dispatch import Implementation
+from talos_stacks.simulator.machine.api.dispatch import RpcHandler
 from talos_stacks.simulator.machine.api.etcd import ETCD
 from talos_stacks.simulator.machine.api.events import events
 from talos_stacks.simulator.machine.api.health import HEALTH
@@ -17,7 +17,7 @@ from talos_stacks.simulator.machine.api.lifecycle_service import LIFECYCLE_SERVI
 from talos_stacks.simulator.machine.api.reset import RESET
 from talos_stacks.simulator.machine.api.upgrade import UPGRADE_CALLS
 
-IMPLEMENTATIONS: Mapping[str, Implementation] = {
+HANDLERS: Mapping[str, RpcHandler] = {
     **INSPECT,
     **CONTAINERS,
     **LIFECYCLE,

@@ -1,4 +1,4 @@
-"""Calls that only look at a machine: version, host name, services, disks, memory, a few files."""
+"""Read-only RPCs: version, hostname, services, disks, memory and a few files."""
 
 import asyncio
 import math
@@ -9,7 +9,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.services.registry import services
 
@@ -20,10 +20,10 @@ _DIRECTORIES = ("/", "/etc", "/proc", "/var", "/var/lib")
 
 
 async def version(call: Call) -> machine_pb2.VersionResponse:
-    """What runs; ``features`` only once there is a configuration."""
+    """Return the running Talos version. ``features`` is set only on a configured machine."""
     machine = call.session.machine
     info = machine_pb2.VersionInfo(
-        tag=machine.version,
+        tag=call.session.entry.version,
         sha="lab",
         built="",
         go_version="none: simulated",
@@ -40,38 +40,38 @@ async def version(call: Call) -> machine_pb2.VersionResponse:
 
 
 async def hostname(call: Call) -> machine_pb2.HostnameResponse:
-    """The host name."""
+    """Return the hostname."""
     return machine_pb2.HostnameResponse(messages=[machine_pb2.Hostname(hostname=call.session.hostname)])
 
 
 async def memory(call: Call) -> machine_pb2.MemoryResponse:
-    """The memory of the hardware, in KiB."""
-    total = call.session.machine.hardware.memory * 1024
+    """Return the machine's memory, in KiB."""
+    total = call.session.hardware.memory * 1024
     info = machine_pb2.MemInfo(memtotal=total, memfree=total // 2, memavailable=total // 2)
     return machine_pb2.MemoryResponse(messages=[machine_pb2.Memory(meminfo=info)])
 
 
 async def service_list(call: Call) -> machine_pb2.ServiceListResponse:
-    """Every service with its health."""
-    found = [service.message_of(call.session.started) for service in services(call.session)]
-    return machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=found)])
+    """List every service with its health."""
+    infos = [service.to_message(call.session.started) for service in services(call.session)]
+    return machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=infos)])
 
 
 async def disks(call: Call) -> storage_pb2.DisksResponse:
-    """The disks of the hardware."""
+    """List the machine's disks."""
     machine = call.session.machine
-    found = [_disk(disk, machine.disk.installed and index == 0) for index, disk in enumerate(machine.hardware.disks)]
-    return storage_pb2.DisksResponse(messages=[storage_pb2.Disks(disks=found)])
+    infos = [_disk(disk, machine.disk.installed and index == 0) for index, disk in enumerate(machine.hardware.disks)]
+    return storage_pb2.DisksResponse(messages=[storage_pb2.Disks(disks=infos)])
 
 
 async def read(call: Call) -> AsyncIterator[Data]:
-    """The few files that tools ask for; anything else is not there."""
+    """Stream one of the few files that clients read. Any other path is NOT_FOUND."""
     session = call.session
-    booted = int(session.started)  # the kernel's clock is real time, as that of certificates and resources is
+    booted = int(session.started)  # the kernel clock uses real time, like certificates and resources
     files = {
         "/proc/sys/kernel/random/boot_id": f"{session.boot_id}\n",
         "/proc/uptime": f"{time.time() - booted:.2f} 0.00\n",
-        "/proc/stat": f"cpu 0 0 0 0\nbtime {booted + session.machine.fault_value('clock-skew', 'seconds'):.0f}\n",
+        "/proc/stat": f"cpu 0 0 0 0\nbtime {booted + session.fault_value('clock-skew', 'seconds'):.0f}\n",
     }
     for pod in session.user_pods.started.values():
         files[f"/proc/{pod.pid}/stat"] = f"{pod.pid} (pod) S{' 0' * 18} {math.ceil((pod.started - booted) * 100)} 0\n"
@@ -106,7 +106,7 @@ def _disk(disk: Disk, system: bool) -> storage_pb2.Disk:
     )
 
 
-INSPECT: Mapping[str, Implementation] = {
+INSPECT: Mapping[str, RpcHandler] = {
     f"{_PATH}/Version": version,
     f"{_PATH}/Hostname": hostname,
     f"{_PATH}/Memory": memory,

@@ -1,4 +1,4 @@
-"""The Kubeconfig call: an administrator's kubeconfig, as a tar.gz with one file."""
+"""The Kubeconfig RPC, which returns an admin kubeconfig as a tar.gz archive with one file."""
 
 import gzip
 import tarfile
@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.machinery import KeyPair, kubeconfig_of
 from talos_stacks.machinery.pki import CLIENT, issue, named
 from talos_stacks.simulator.machine.api.dispatch import Call
-from talos_stacks.simulator.machine.api.lifecycle import control_plane_only
+from talos_stacks.simulator.machine.api.lifecycle import require_control_plane
 from talos_stacks.simulator.machine.pki import Authority
 from talos_stacks.simulator.machine.settings import Settings
 
@@ -24,7 +24,7 @@ async def kubeconfig(call: Call) -> AsyncIterator[Data]:
 
     Source: ``Kubeconfig`` in Talos's v1alpha1_server.go, and the recording kubeconfig-archive.json.
     """
-    control_plane_only(call, "kubeconfig")
+    require_control_plane(call, "kubeconfig")
     text = admin_kubeconfig(call.session.settings).encode()
     entry = tarfile.TarInfo("kubeconfig")
     entry.size, entry.mode = len(text), 0o600
@@ -32,17 +32,19 @@ async def kubeconfig(call: Call) -> AsyncIterator[Data]:
 
 
 def admin_kubeconfig(settings: Settings) -> str:
-    """The kubeconfig of an administrator of the cluster. It trusts every accepted CA.
+    """Return an admin kubeconfig that trusts every accepted CA.
 
     Source: ``GenerateAdmin`` in Talos's pkg/kubeconfig/generate.go.
     """
     trusted = settings.accepted_kubernetes_cas.decode()
-    return kubeconfig_of(settings.cluster_name, settings.endpoint_url, trusted, _administrator(settings.kubernetes_ca))
+    return kubeconfig_of(
+        settings.cluster_name, settings.endpoint_url, trusted, _admin_certificate(settings.kubernetes_ca)
+    )
 
 
 @cache
-def _administrator(authority: Authority) -> KeyPair:
-    """Issue one certificate for all who ask. Its key is ECDSA under any CA: an RSA key takes seconds to make."""
+def _admin_certificate(authority: Authority) -> KeyPair:
+    """Issue one admin certificate per CA. Its key is always ECDSA, because generating an RSA key takes seconds."""
     pair = KeyPair(authority.crt.decode(), authority.key.decode())
     key = ec.generate_private_key(ec.SECP256R1())
     return issue(pair, key, named("system:masters", "admin"), [CLIENT], now=datetime.now(UTC), lifetime=_LIFETIME)

@@ -1,4 +1,4 @@
-"""Calls that change a machine's life: bootstrap, reboot, shutdown, rollback."""
+"""The Bootstrap, Reboot, Shutdown and Rollback RPCs."""
 
 import uuid
 from collections.abc import Mapping
@@ -7,67 +7,67 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.simulator.machine import releases, sequences
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
 
 _PATH = "/machine.MachineService"
 
 
-def control_plane_only(call: Call, name: str) -> None:
-    """Refuse a call that only control planes answer, in Talos's words."""
+def require_control_plane(call: Call, name: str) -> None:
+    """Reject the call with Talos's error unless the machine is a configured control plane node."""
     if not (call.session.configured and call.session.settings.is_control_plane):
         raise GRPCError(Status.UNIMPLEMENTED, f"{name} is only available on control plane nodes")
 
 
 async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
-    """Start etcd's first member here: once, on a control plane whose etcd waits and has no data."""
+    """Start the first etcd member. Allowed once, on a control plane node whose etcd is waiting and has no data."""
     session = call.session
     if not session.cri:
         raise GRPCError(Status.FAILED_PRECONDITION, "bootstrap is not available yet")
     if not session.settings.is_control_plane and releases.minor(session.entry.version) < releases.UNIFORM_WORKER_ERRORS:
         raise GRPCError(Status.FAILED_PRECONDITION, "bootstrap can only be performed on a control plane node")
-    control_plane_only(call, "bootstrap")
-    if session.machine.fault("clock-skew"):
+    require_control_plane(call, "bootstrap")
+    if session.fault("clock-skew"):
         raise GRPCError(Status.FAILED_PRECONDITION, "time is not in sync yet")
     if session.etcd is None or session.etcd.process.has_data:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
     if session.etcd.bootstrapping:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
     request = call.request
-    session.etcd.bootstrap(recover=request.recover_etcd, unchecked=request.recover_skip_hash_check)
+    session.etcd.bootstrap(recover=request.recover_etcd, skip_hash_check=request.recover_skip_hash_check)
     return machine_pb2.BootstrapResponse(messages=[machine_pb2.Bootstrap()])
 
 
 async def reboot(call: Call) -> machine_pb2.RebootResponse:
-    """Reboot, whatever the mode: a simulated machine has no kexec."""
+    """Reboot. The mode is ignored, because a simulated machine has no kexec."""
     actor = str(uuid.uuid4())
     call.session.sequences.start(sequences.REBOOT, actor, lambda: _end(call, REBOOT, actor))
     return machine_pb2.RebootResponse(messages=[machine_pb2.Reboot(actor_id=actor)])
 
 
 async def shutdown(call: Call) -> machine_pb2.ShutdownResponse:
-    """Shut down; only power brings it back."""
+    """Shut down. The machine stays off until it is powered on."""
     actor = str(uuid.uuid4())
     call.session.sequences.start(sequences.SHUTDOWN, actor, lambda: _end(call, SHUTDOWN, actor))
     return machine_pb2.ShutdownResponse(messages=[machine_pb2.Shutdown(actor_id=actor)])
 
 
-async def _end(call: Call, how: str, actor: str) -> None:
-    call.session.end(how, actor)
+async def _end(call: Call, outcome: str, actor: str) -> None:
+    call.session.end(outcome, actor)
 
 
 async def rollback(call: Call) -> machine_pb2.RollbackResponse:
-    """Boot what was installed before the last upgrade."""
-    before = call.session.machine.disk.turn_back()
-    if before is None:
+    """Reboot into the version that was installed before the last upgrade."""
+    previous = call.session.machine.disk.roll_back()
+    if previous is None:
         raise GRPCError(Status.FAILED_PRECONDITION, "there is no previous version to roll back to")
-    call.session.machine.record("turned-back", to=before.version)
+    call.session.record("turned-back", to=previous.version)
     actor = str(uuid.uuid4())
     call.session.sequences.start(sequences.ROLLBACK, actor, lambda: _end(call, REBOOT, actor))
     return machine_pb2.RollbackResponse(messages=[machine_pb2.Rollback()])
 
 
-LIFECYCLE: Mapping[str, Implementation] = {
+LIFECYCLE: Mapping[str, RpcHandler] = {
     f"{_PATH}/Bootstrap": bootstrap,
     f"{_PATH}/Reboot": reboot,
     f"{_PATH}/Shutdown": shutdown,

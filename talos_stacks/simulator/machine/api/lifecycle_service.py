@@ -1,25 +1,22 @@
-"""LifecycleService: installing a version beside the one that runs, and leaving the reboot to its caller."""
+"""LifecycleService, which installs a version next to the running one and leaves the reboot to the caller."""
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
-from typing import TYPE_CHECKING
 
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import lifecycle_pb2
 from talos_stacks.simulator.machine import installer
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.boot_session import BootSession
 
 Progress = lifecycle_pb2.LifecycleServiceInstallProgress
 
 
 async def upgrade(call: Call) -> AsyncIterator[lifecycle_pb2.LifecycleServiceUpgradeResponse]:
-    """Run the installer of an image that was pulled before; its exit code comes last, and the stream ends well.
+    """Run an installer image that was pulled earlier. The last message has its exit code, and the status is OK.
 
-    It runs to its end when the caller goes away, and nothing else installs meanwhile. Nobody looks at etcd.
+    The installer finishes even if the caller disconnects, and only one runs at a time. etcd is not checked.
     """
     session, image = call.session, call.request.source.image_name
     if session.upgrading.locked():
@@ -30,21 +27,21 @@ async def upgrade(call: Call) -> AsyncIterator[lifecycle_pb2.LifecycleServiceUpg
         raise GRPCError(Status.INVALID_ARGUMENT, "installer image name is required")
     if (call.request.containerd.namespace, image) not in session.machine.images:
         # Talos v1.13.9, internal/app/lifecycle/container.go: the installation never pulls.
-        why = f'installer image "{image}" not found in containerd store: image "{image}": not found'
-        raise GRPCError(Status.INTERNAL, f"upgrade failed: {why}")
-    said: asyncio.Queue[Progress] = asyncio.Queue()
-    session.spawn(_install(session, image, said))
+        reason = f'installer image "{image}" not found in containerd store: image "{image}": not found'
+        raise GRPCError(Status.INTERNAL, f"upgrade failed: {reason}")
+    updates: asyncio.Queue[Progress] = asyncio.Queue()
+    session.spawn(_install(session, image, updates))
     while True:
-        progress = await said.get()
+        progress = await updates.get()
         yield lifecycle_pb2.LifecycleServiceUpgradeResponse(progress=progress)
         if progress.WhichOneof("response") == "exit_code":
             return
 
 
-async def _install(session: "Session", image: str, said: "asyncio.Queue[Progress]") -> None:
+async def _install(session: BootSession, image: str, updates: "asyncio.Queue[Progress]") -> None:
     async with session.upgrading:
-        code = await installer.run(session, image, lambda line: said.put_nowait(Progress(message=line)))
-        said.put_nowait(Progress(exit_code=code))
+        code = await installer.run(session, image, lambda line: updates.put_nowait(Progress(message=line)))
+        updates.put_nowait(Progress(exit_code=code))
 
 
-LIFECYCLE_SERVICE: Mapping[str, Implementation] = {"/machine.LifecycleService/Upgrade": upgrade}
+LIFECYCLE_SERVICE: Mapping[str, RpcHandler] = {"/machine.LifecycleService/Upgrade": upgrade}

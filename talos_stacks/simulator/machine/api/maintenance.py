@@ -4,26 +4,22 @@ It is a server of its own with few calls and no role check (Talos v1.12.11 inter
 1.13 on, the ordinary API serves maintenance mode and treats every client as os:reader.
 """
 
-from typing import TYPE_CHECKING
-
 from grpclib import GRPCError, Status
 
 from talos_stacks.simulator.machine import releases
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.boot_session import BootSession
 
 _OPEN_SERVICES = ("storage.StorageService", "cosi.resource.State")
 _SIDEROLINK_ONLY = ("Version", "Upgrade", "Reset")
 
 
-def has_maintenance_service(session: "Session") -> bool:
-    """Return whether the maintenance service answers, and not the ordinary API."""
+def has_maintenance_service(session: BootSession) -> bool:
+    """Return whether the maintenance service serves the API, instead of the regular server."""
     return not session.configured and releases.minor(session.entry.version) < releases.ONE_API
 
 
 def check_maintenance_call(path: str) -> None:
-    """Raise UNIMPLEMENTED for a call that the maintenance service does not answer."""
+    """Raise UNIMPLEMENTED for a call that the maintenance service does not serve."""
     _, service, method = path.split("/")
     if service in _OPEN_SERVICES or method == "ApplyConfiguration":
         return

@@ -1,39 +1,37 @@
-"""Resets: what of a machine's disk is wiped, and how it leaves etcd before."""
+"""The Reset RPC: leave etcd, then wipe the system disk or some of its partitions."""
 
 import uuid
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2
-from talos_stacks.simulator.machine import drain, releases, sequences, volumes
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError
+from talos_stacks.simulator.machine import drain, releases, sequences
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.boot_session import BootSession
+from talos_stacks.simulator.machine.etcd_client import EtcdError
+from talos_stacks.simulator.machine.resources import volumes
 from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 
 async def reset(call: Call) -> machine_pb2.ResetResponse:
-    """Begin to wipe: everything or single partitions, gracefully (etcd is left first) or not, then reboot or shut down.
+    """Start a reset of the whole disk or of single partitions, followed by a reboot or shutdown.
 
-    A caller learns nothing of a machine that cannot leave etcd: it comes back as it was.
+    A graceful reset leaves etcd first. If that fails, the machine reboots unchanged and the caller gets no error.
     """
     request, actor = call.request, str(uuid.uuid4())
     labels = frozenset(spec.label for spec in request.system_partitions_to_wipe if spec.wipe)
     _check_labels(call.session, labels)
     if request.user_disks_to_wipe and request.mode == machine_pb2.ResetRequest.SYSTEM_DISK:
-        why = "reset failed: invalid input, wipe mode SYSTEM_DISK doesn't support UserDisksToWipe parameter"
-        raise GRPCError(Status.UNKNOWN, why)
+        reason = "reset failed: invalid input, wipe mode SYSTEM_DISK doesn't support UserDisksToWipe parameter"
+        raise GRPCError(Status.UNKNOWN, reason)
     call.session.sequences.start(sequences.RESET, actor, lambda: _reset(call.session, request, labels, actor))
     return machine_pb2.ResetResponse(messages=[machine_pb2.Reset(actor_id=actor)])
 
 
-async def _reset(session: "Session", request: machine_pb2.ResetRequest, labels: frozenset[str], actor: str) -> None:
+async def _reset(session: BootSession, request: machine_pb2.ResetRequest, labels: frozenset[str], actor: str) -> None:
     machine = session.machine
-    await session.enter("resetting")
+    await session.enter_stage("resetting")
     machine.record("reset", graceful=request.graceful, reboot=request.reboot, labels=sorted(labels))
     if request.graceful and await drain.cordon(session):
         await drain.drain(session)
@@ -42,8 +40,8 @@ async def _reset(session: "Session", request: machine_pb2.ResetRequest, labels: 
         try:
             await session.etcd.leave()
         except EtcdError as error:
-            return await session.fatal(f"failed to leave cluster: {error}", actor)
-    machine.world.discovery.forget(machine.hardware.uuid)
+            return await session.fail_sequence(f"failed to leave cluster: {error}", actor)
+    session.simulation.discovery.remove(machine.hardware.uuid)
     await session.stop_services()
     if labels:
         _wipe(session, labels)
@@ -52,13 +50,13 @@ async def _reset(session: "Session", request: machine_pb2.ResetRequest, labels: 
     return session.end(REBOOT if request.reboot else SHUTDOWN, actor)
 
 
-def _check_labels(session: "Session", labels: frozenset[str]) -> None:
+def _check_labels(session: BootSession, labels: frozenset[str]) -> None:
     """Source: Reset in v1alpha1_server.go of Talos v1.13.9 and v1.14.0-rc.1."""
     locations = volumes.locations(session)
     for label in sorted(labels):
         if label not in locations:
-            why = f"resource VolumeStatuses.block.talos.dev(runtime/{label}@undefined) doesn't exist"
-            raise GRPCError(Status.UNKNOWN, f'failed to get volume status with label "{label}": {why}')
+            reason = f"resource VolumeStatuses.block.talos.dev(runtime/{label}@undefined) doesn't exist"
+            raise GRPCError(Status.UNKNOWN, f'failed to get volume status with label "{label}": {reason}')
         if locations[label]:
             continue
         if releases.minor(session.entry.version) < releases.VOLUMES:
@@ -67,16 +65,16 @@ def _check_labels(session: "Session", labels: frozenset[str]) -> None:
             raise GRPCError(Status.UNKNOWN, f'volume "{label}" is a directory on EPHEMERAL: wipe that with it')
 
 
-def _wipe(session: "Session", labels: frozenset[str]) -> None:
+def _wipe(session: BootSession, labels: frozenset[str]) -> None:
     machine, disk = session.machine, session.machine.disk
     if "STATE" in labels:
         disk.configuration = None
     if "META" in labels:
         disk.staged, disk.unproven = "", False
     if "EPHEMERAL" in labels:
-        machine.lose_data()
+        machine.wipe_ephemeral()
     if "ETCD" in labels or ("EPHEMERAL" in labels and not volumes.locations(session)["ETCD"]):
-        machine.lose_etcd()
+        machine.wipe_etcd()
 
 
-RESET: Mapping[str, Implementation] = {"/machine.MachineService/Reset": reset}
+RESET: Mapping[str, RpcHandler] = {"/machine.MachineService/Reset": reset}

@@ -1,8 +1,7 @@
-"""The older upgrade call: it answers when the image is there, then everything happens without it, reboot included."""
+"""The legacy Upgrade RPC. It returns once the image is pulled, then installs and reboots in the background."""
 
 import uuid
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from grpclib import GRPCError, Status
@@ -10,24 +9,22 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.simulator.machine import drain, installer, releases
 from talos_stacks.simulator.machine.api import images
-from talos_stacks.simulator.machine.api.dispatch import Call, Implementation
+from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.boot_session import BootSession
+from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.sequences import STAGE_UPGRADE, UPGRADE
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError
+from talos_stacks.simulator.machine.services.etcd import Etcd
 from talos_stacks.simulator.machine.session_ends import REBOOT
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-    from talos_stacks.simulator.machine.services.etcd import Etcd
-
 _LOCK = "talos:v1:upgrade"
-_LEASE = 60  # real seconds, as etcd keeps real time
+_LEASE = 60  # real seconds, because etcd runs in real time
 _INVALID = "error validating etcd for upgrade: "
 
 
 async def upgrade(call: Call) -> machine_pb2.UpgradeResponse:
-    """Pull the image, see that etcd keeps its majority, and begin; ``stage`` leaves the installation to the next boot.
+    """Pull the image, check etcd quorum and start the upgrade. With ``stage``, the next boot installs it.
 
-    A caller learns nothing of what the installer finds, nor that another sequence runs already.
+    The caller is not notified if the installer fails or if another sequence is already running.
     """
     session, request = call.session, call.request
     if not session.machine.disk.installed:
@@ -35,10 +32,10 @@ async def upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     try:
         await images.fetch(session, request.image)
     except GRPCError as error:
-        why = f"error validating installer image {request.image!r}: {error.message}"
-        raise GRPCError(Status.UNKNOWN, why) from error
-    careless = request.force or (request.preserve and releases.minor(session.entry.version) >= releases.PRESERVE)
-    if session.etcd and not careless:
+        reason = f"error validating installer image {request.image!r}: {error.message}"
+        raise GRPCError(Status.UNKNOWN, reason) from error
+    skip_etcd_check = request.force or (request.preserve and releases.minor(session.entry.version) >= releases.PRESERVE)
+    if session.etcd and not skip_etcd_check:
         await _check_etcd(session, session.etcd)
     actor = str(uuid.uuid4())
     if request.stage:
@@ -50,23 +47,23 @@ async def upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     return machine_pb2.UpgradeResponse(messages=[message])
 
 
-async def _reboot(session: "Session", actor: str) -> None:
+async def _reboot(session: BootSession, actor: str) -> None:
     session.end(REBOOT, actor)
 
 
-async def _upgrade(session: "Session", image: str, actor: str) -> None:
-    await session.enter("upgrading")
+async def _upgrade(session: BootSession, image: str, actor: str) -> None:
+    await session.enter_stage("upgrading")
     if not await drain.cordon(session):
-        return await session.fatal("the node was not cordoned within a minute", actor)
+        return await session.fail_sequence("the node was not cordoned within a minute", actor)
     await drain.drain(session)
     await session.stop_services()
     if code := await installer.run(session, image, lambda _: None):
-        return await session.fatal(f"the installer ended with exit code {code}", actor)
+        return await session.fail_sequence(f"the installer ended with exit code {code}", actor)
     return session.end(REBOOT, actor)
 
 
-async def _check_etcd(session: "Session", etcd: "Etcd") -> None:
-    """One machine of the cluster at a time is checked; nothing keeps two from upgrading after both were."""
+async def _check_etcd(session: BootSession, etcd: Etcd) -> None:
+    """Check etcd under a cluster-wide lock. The lock covers only the check, so two nodes can still upgrade at once."""
     try:
         lease = str((await etcd.local().call("/v3/lease/grant", {"TTL": str(_LEASE)}))["ID"])
         try:
@@ -80,7 +77,7 @@ async def _check_etcd(session: "Session", etcd: "Etcd") -> None:
         raise GRPCError(Status.UNKNOWN, f"{_INVALID}{error}") from error
 
 
-async def _check_members(etcd: "Etcd") -> None:
+async def _check_members(etcd: Etcd) -> None:
     members = await etcd.cluster().members()
     if len(members) == 2:
         raise EtcdError("etcd member count(2) is insufficient to maintain quorum if upgrade commences")
@@ -92,4 +89,4 @@ async def _check_members(etcd: "Etcd") -> None:
             raise EtcdError(f"etcd member {member.id:016x} is not healthy; all members must be healthy to upgrade")
 
 
-UPGRADE_CALLS: Mapping[str, Implementation] = {"/machine.MachineService/Upgrade": upgrade}
+UPGRADE_CALLS: Mapping[str, RpcHandler] = {"/machine.MachineService/Upgrade": upgrade}

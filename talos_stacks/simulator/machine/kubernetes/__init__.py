@@ -1,1 +1,1 @@
-"""The real Kubernetes components of a simulated control plane, and a kubelet that joins them."""
+"""The real Kubernetes control plane on a simulated machine (LAB_KUBERNETES=real), and a kubelet that joins it."""

@@ -1,27 +1,26 @@
-"""The arguments that Talos gives the components, and those of the configuration, which win."""
+"""The arguments that Talos passes to the control plane components. ``extraArgs`` override them."""
 
 import ipaddress
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
-from talos_stacks.simulator.machine.kubernetes.files import API_PORT, Files
+from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
+from talos_stacks.simulator.machine.services.endpoints import API_PORT
 from talos_stacks.simulator.machine.services.etcd_process import client_url
 from talos_stacks.simulator.machine.services.kubelet import node_ips
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
 NOTICING = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
-"""When a Node counts as silent: sooner than after the usual 50 s, but not because this computer is busy."""
-_BESIDE = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
-"""Arguments that name files of the machine, which a simulated one does not have."""
+"""Mark a Node as unreachable sooner than the default 50 s, but late enough to tolerate a busy host."""
+_FILE_ARGUMENTS = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
+"""Arguments that name files that a simulated machine does not have."""
 
 
-def api_server(session: "Session", files: Files) -> dict[str, str]:
-    """Return those of kube-apiserver."""
+def api_server(session: BootContext, files: ComponentFiles) -> dict[str, str]:
+    """Return the arguments of kube-apiserver."""
     settings, etcd = session.settings, session.machine.directory / "etcd-pki"
-    found = {
+    defaults = {
         "advertise-address": next(iter(node_ips(session)), ""),
         "allow-privileged": "true",
         "anonymous-auth": "false",
@@ -56,14 +55,14 @@ def api_server(session: "Session", files: Files) -> dict[str, str]:
         "shutdown-delay-duration": "0s",
     }
     if files.has("encryption.json"):
-        found["encryption-provider-config"] = files("encryption.json")
+        defaults["encryption-provider-config"] = files("encryption.json")
     if ipaddress.ip_address(session.address).is_loopback:
-        found["endpoint-reconciler-type"] = "none"  # the Service kubernetes takes no loopback address
-    return found | _given(session, "apiServer")
+        defaults["endpoint-reconciler-type"] = "none"  # the kubernetes Service cannot have a loopback endpoint
+    return defaults | _extra_args(session, "apiServer")
 
 
-def controller_manager(session: "Session", files: Files) -> dict[str, str]:
-    """Return those of kube-controller-manager."""
+def controller_manager(session: BootContext, files: ComponentFiles) -> dict[str, str]:
+    """Return the arguments of kube-controller-manager."""
     kubeconfig = files("kube-controller-manager.kubeconfig")
     return {
         "allocate-node-cidrs": "true",
@@ -83,11 +82,11 @@ def controller_manager(session: "Session", files: Files) -> dict[str, str]:
         "service-account-private-key-file": files("service-account.key"),
         "service-cluster-ip-range": ",".join(session.settings.service_subnets),
         "use-service-account-credentials": "true",
-    } | _given(session, "controllerManager")
+    } | _extra_args(session, "controllerManager")
 
 
-def scheduler(session: "Session", files: Files) -> dict[str, str]:
-    """Return those of kube-scheduler."""
+def scheduler(session: BootContext, files: ComponentFiles) -> dict[str, str]:
+    """Return the arguments of kube-scheduler."""
     kubeconfig = files("kube-scheduler.kubeconfig")
     return {
         "authentication-kubeconfig": kubeconfig,
@@ -96,9 +95,9 @@ def scheduler(session: "Session", files: Files) -> dict[str, str]:
         "kubeconfig": kubeconfig,
         "leader-elect": "true",
         "profiling": "false",
-    } | _given(session, "scheduler")
+    } | _extra_args(session, "scheduler")
 
 
-def _given(session: "Session", component: str) -> dict[str, str]:
+def _extra_args(session: BootContext, component: str) -> dict[str, str]:
     arguments: Mapping[str, Any] = section(section(session.settings.cluster.get(component)).get("extraArgs"))
-    return {key: str(value) for key, value in arguments.items() if key not in (*_BESIDE, "bind-address")}
+    return {key: str(value) for key, value in arguments.items() if key not in (*_FILE_ARGUMENTS, "bind-address")}

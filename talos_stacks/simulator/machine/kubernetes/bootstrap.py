@@ -1,12 +1,11 @@
-"""The objects that Talos makes in a new cluster so that kubelets can join: the bootstrap token and who may use it."""
+"""The objects that Talos creates so that kubelets can join: the bootstrap token and its role bindings."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.context import BootContext
 
 _RBAC = "rbac.authorization.k8s.io"
-_GROUPS = {
+_BINDINGS = {
     "01-csr-node-bootstrap": (
         "system-bootstrap-node-bootstrapper",
         "system:node-bootstrapper",
@@ -25,8 +24,8 @@ _GROUPS = {
 }
 
 
-def manifests(session: "Session") -> dict[str, list[dict[str, Any]]]:
-    """Return them by the manifest that each is in."""
+def manifests(session: BootContext) -> dict[str, list[dict[str, Any]]]:
+    """Return the objects by manifest ID."""
     key, _, secret = str(session.settings.cluster.get("token", "")).partition(".")
     token = {
         "apiVersion": "v1",
@@ -50,5 +49,5 @@ def manifests(session: "Session") -> dict[str, list[dict[str, Any]]]:
                 "roleRef": {"kind": "ClusterRole", "name": role, "apiGroup": _RBAC},
             }
         ]
-        for manifest, (name, role, group) in _GROUPS.items()
+        for manifest, (name, role, group) in _BINDINGS.items()
     }

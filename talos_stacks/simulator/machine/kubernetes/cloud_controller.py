@@ -1,141 +1,150 @@
-"""Scaleway's cloud controller manager without its container: it works where its pod runs, with what that was given."""
+"""A simulated Scaleway cloud controller manager. It runs on its pod's node, with the pod's arguments and Secrets."""
 
 import base64
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any, TypeAlias
 
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Answer, ask
+from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED, TalosHost
 from talos_stacks.simulator.machine.pki import client_context
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-    from talos_stacks.simulator.machine.kubernetes.host import TalosHost
-
-UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 _IMAGE = "scaleway/scaleway-cloud-controller-manager:"
 _UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_NEEDS = {"SCW_ACCESS_KEY": r"SCW[A-Z0-9]{17}", "SCW_SECRET_KEY": _UUID, "SCW_DEFAULT_REGION": r"[a-z]{2}-[a-z]{3}"}
+_REQUIRED_VARIABLES = {
+    "SCW_ACCESS_KEY": r"SCW[A-Z0-9]{17}",
+    "SCW_SECRET_KEY": _UUID,
+    "SCW_DEFAULT_REGION": r"[a-z]{2}-[a-z]{3}",
+}
 _KUBE_PRISM = ("localhost", "7445")
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 _MERGE = {"content-type": "application/merge-patch+json"}
-Kubelet: TypeAlias = Callable[..., Awaitable[Answer | None]]
-"""Asks an API server as the kubelet of the machine: path, method, body."""
+KubeletRequest: TypeAlias = Callable[..., Awaitable[Answer | None]]
+"""Sends a request to an API server with the kubelet's credentials: path, method, body."""
 
 
-class FailedError(Exception):
-    """What the program ends with, or says again and again."""
+class ControllerError(Exception):
+    """An error that the real controller would exit with or log repeatedly."""
 
 
 class CloudController:
-    """Owns the token of its service account, and what last went wrong."""
+    """Initializes Nodes with its service account token, and records each new error in the journal."""
 
-    def __init__(self, session: "Session", host: "TalosHost") -> None:
-        """Nothing runs yet."""
+    def __init__(self, session: BootContext, host: TalosHost) -> None:
         self._session, self._host = session, host
-        self._pod = self._token = self._why = ""
+        self._pod = self._token = self._last_error = ""
 
-    async def look(self, pods: Sequence[Mapping[str, Any]], kubelet: Kubelet, *, network: bool) -> None:
-        """Give Nodes what their Instances are, if the program's pod is one of ``pods`` and runs.
+    async def reconcile(self, pods: Sequence[Mapping[str, Any]], kubelet: KubeletRequest, *, network: bool) -> None:
+        """Initialize new Nodes from their Instances, if the controller's pod is among ``pods`` and is running.
 
-        ``network``: there is one for pods, so that Services are reached.
+        ``network`` is whether the node has a pod network, which is needed to reach Services.
         """
-        pod = next(filter(_runs, pods), None)
+        pod = next(filter(_is_running_controller, pods), None)
         if pod is None:
             return
-        why = ""
+        failure = ""
         try:
             await self._run(pod, kubelet, network)
-        except FailedError as error:
-            self._pod, why = "", str(error)
-        if why and why != self._why:
-            self._session.machine.record("cloud-controller-failed", why=why)
-        self._why = why
+        except ControllerError as error:
+            self._pod, failure = "", str(error)
+        if failure and failure != self._last_error:
+            self._session.record("cloud-controller-failed", why=failure)
+        self._last_error = failure
 
-    async def _run(self, pod: Mapping[str, Any], kubelet: Kubelet, network: bool) -> None:
+    async def _run(self, pod: Mapping[str, Any], kubelet: KubeletRequest, network: bool) -> None:
         if self._pod != pod["metadata"]["uid"]:
             self._check(pod, await _environment(pod, kubelet), network)
             self._token = await _token(pod, kubelet)
-            await self._ask(_LEASES, "POST", {"metadata": {"name": "cloud-controller-manager"}}, there=409)
+            await self._request(_LEASES, "POST", {"metadata": {"name": "cloud-controller-manager"}}, tolerated=409)
             self._pod = pod["metadata"]["uid"]
-        nodes = [node for node in (await self._ask("/api/v1/nodes"))["items"] if _waits(node)]
-        strangers = [node["metadata"]["name"] for node in nodes if not await self._initialize(node)]
-        if strangers:
-            raise FailedError(f"no Instance is called {', '.join(strangers)}")
+        nodes = [node for node in (await self._request("/api/v1/nodes"))["items"] if _is_uninitialized(node)]
+        unknown = [node["metadata"]["name"] for node in nodes if not await self._initialize(node)]
+        if unknown:
+            raise ControllerError(f"no Instance is called {', '.join(unknown)}")
 
-    def _check(self, pod: Mapping[str, Any], given: Mapping[str, str], network: bool) -> None:
-        """Refuse what the program refuses, and an API server that it would not reach."""
+    def _check(self, pod: Mapping[str, Any], environment: Mapping[str, str], network: bool) -> None:
+        """Fail if the real controller would reject its settings or could not reach an API server."""
         if "--cloud-provider=scaleway" not in pod["spec"]["containers"][0].get("args", ()):
-            raise FailedError("no cloud provider specified")
-        for name, form in _NEEDS.items():
-            if not re.fullmatch(form, given.get(name, "")):
-                raise FailedError(f"{name} is missing or malformed")
-        if (given.get("KUBERNETES_SERVICE_HOST"), given.get("KUBERNETES_SERVICE_PORT")) == _KUBE_PRISM:
+            raise ControllerError("no cloud provider specified")
+        for name, pattern in _REQUIRED_VARIABLES.items():
+            if not re.fullmatch(pattern, environment.get(name, "")):
+                raise ControllerError(f"{name} is missing or malformed")
+        if (environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT")) == _KUBE_PRISM:
             network = self._session.settings.kube_prism and pod["spec"].get("hostNetwork", False)
         if not network:
-            raise FailedError("no API server is reached from where it runs")
+            raise ControllerError("no API server is reached from where it runs")
 
     async def _initialize(self, node: Mapping[str, Any]) -> bool:
-        """Tell what is behind a Node; false where no Instance has its name."""
-        name, machines = node["metadata"]["name"], self._session.machine.world.machines.values()
-        instances = (each.hardware for each in machines if each.hardware.platform == "scaleway")
-        instance = next((each for each in instances if each.name == name), None)
+        """Set a Node's provider ID and remove its taint. Return False if no Instance has its name."""
+        name, machines = node["metadata"]["name"], self._session.simulation.machines.values()
+        instances = (machine.hardware for machine in machines if machine.hardware.platform == "scaleway")
+        instance = next((hardware for hardware in instances if hardware.name == name), None)
         if instance:
             spec = {
                 "providerID": f"scaleway://instance/{instance.zone}/{instance.uuid}",
                 "taints": [taint for taint in node["spec"]["taints"] if taint["key"] != UNINITIALIZED],
             }
-            # Not if somebody else has changed the Node meanwhile: that would be undone.
-            as_seen = {"resourceVersion": node["metadata"]["resourceVersion"]}
-            await self._ask(f"/api/v1/nodes/{name}", "PATCH", {"metadata": as_seen, "spec": spec}, there=409)
+            # The resource version keeps this patch from undoing a concurrent change.
+            precondition = {"resourceVersion": node["metadata"]["resourceVersion"]}
+            await self._request(
+                f"/api/v1/nodes/{name}", "PATCH", {"metadata": precondition, "spec": spec}, tolerated=409
+            )
         return instance is not None
 
-    async def _ask(self, path: str, method: str = "GET", body: object = None, there: int = 200) -> Any:
-        """Ask as the service account; ``there`` is a status that is no failure."""
+    async def _request(self, path: str, method: str = "GET", body: object = None, tolerated: int = 200) -> Any:
+        """Send a request as the service account. ``tolerated`` is one more status that is not an error."""
         headers = {"authorization": f"Bearer {self._token}", **(_MERGE if method == "PATCH" else {})}
-        how: dict[str, Any] = {"method": method, "body": body, "headers": headers, "known_as": self._host.known_as()}
+        options: dict[str, Any] = {
+            "method": method,
+            "body": body,
+            "headers": headers,
+            "server_name": self._host.server_name(),
+        }
         context = client_context(self._host.authority)
         for host, port in self._host.servers():
             try:
-                answer = await ask(host, port, context, path, **how)
+                response = await ask(host, port, context, path, **options)
             except (OSError, TimeoutError):
                 continue
-            if answer.status not in (200, 201, there):
-                raise FailedError(f"{method} {path}: {answer.json()['message']}")
-            return answer.json()
-        raise FailedError("no API server answers")
+            if response.status not in (200, 201, tolerated):
+                raise ControllerError(f"{method} {path}: {response.json()['message']}")
+            return response.json()
+        raise ControllerError("no API server answers")
 
 
-def _waits(node: Mapping[str, Any]) -> bool:
+def _is_uninitialized(node: Mapping[str, Any]) -> bool:
     return any(taint["key"] == UNINITIALIZED for taint in node["spec"].get("taints", ()))
 
 
-def _runs(pod: Mapping[str, Any]) -> bool:
+def _is_running_controller(pod: Mapping[str, Any]) -> bool:
     image = str(pod["spec"]["containers"][0]["image"])
     return image.startswith(_IMAGE) and bool(pod["status"].get("phase") == "Running")
 
 
-async def _environment(pod: Mapping[str, Any], kubelet: Kubelet) -> Mapping[str, str]:
-    """Return what the container finds in its environment; the kubelet may read the Secrets of its own pods."""
-    found, container = dict[str, str](), pod["spec"]["containers"][0]
+async def _environment(pod: Mapping[str, Any], kubelet: KubeletRequest) -> Mapping[str, str]:
+    """Return the container's environment. A kubelet may read the Secrets of its own pods."""
+    variables, container = dict[str, str](), pod["spec"]["containers"][0]
     for source in container.get("envFrom", ()):
         name = source["secretRef"]["name"]
         secret = await kubelet(f"/api/v1/namespaces/{pod['metadata']['namespace']}/secrets/{name}")
         if secret is None or secret.status != 200:
-            raise FailedError(f"there is no Secret {name}")
-        found |= {key: base64.b64decode(value).decode() for key, value in secret.json()["data"].items()}
-    return found | {each["name"]: each["value"] for each in container.get("env", ()) if "value" in each}
+            raise ControllerError(f"there is no Secret {name}")
+        variables |= {key: base64.b64decode(value).decode() for key, value in secret.json()["data"].items()}
+    return variables | {
+        variable["name"]: variable["value"] for variable in container.get("env", ()) if "value" in variable
+    }
 
 
-async def _token(pod: Mapping[str, Any], kubelet: Kubelet) -> str:
-    """Return the token of the pod's service account, as it is mounted into the container."""
+async def _token(pod: Mapping[str, Any], kubelet: KubeletRequest) -> str:
+    """Return the service account token that would be mounted into the container."""
     metadata, account = pod["metadata"], pod["spec"]["serviceAccountName"]
     bound = {"apiVersion": "v1", "kind": "Pod", "name": metadata["name"], "uid": metadata["uid"]}
-    made = await kubelet(
+    response = await kubelet(
         f"/api/v1/namespaces/{metadata['namespace']}/serviceaccounts/{account}/token",
         "POST",
         {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"boundObjectRef": bound}},
     )
-    if made is None or made.status != 201:
-        raise FailedError(f"there is no service account {account}")
-    return str(made.json()["status"]["token"])
+    if response is None or response.status != 201:
+        raise ControllerError(f"there is no service account {account}")
+    return str(response.json()["status"]["token"])

@@ -1,4 +1,4 @@
-"""One Talos control plane's components."""
+"""The real control plane components of a Talos node."""
 
 import asyncio
 import contextlib
@@ -6,27 +6,24 @@ import json
 import ssl
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos import https, tls
 from talos_stacks.clients.talos.desired_pods import SECRETS_VERSION
 from talos_stacks.clients.talos.kubernetes_images import tag
-from talos_stacks.simulator.machine.child import Child
+from talos_stacks.simulator.machine.child import ChildProcess
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.etcd_client import Gateway
 from talos_stacks.simulator.machine.kubernetes import arguments
-from talos_stacks.simulator.machine.kubernetes.apply_manifests import Making
-from talos_stacks.simulator.machine.kubernetes.blocking_pdb import hold_pods
-from talos_stacks.simulator.machine.kubernetes.components import API_SERVER, Components
-from talos_stacks.simulator.machine.kubernetes.endpoints import administrator
-from talos_stacks.simulator.machine.kubernetes.files import Files
-from talos_stacks.simulator.machine.services.pods import Container, Pod
+from talos_stacks.simulator.machine.kubernetes.apply_manifests import ManifestApplier
+from talos_stacks.simulator.machine.kubernetes.blocking_pdb import reconcile_blocking_pdbs
+from talos_stacks.simulator.machine.kubernetes.components import API_SERVER, ControlPlaneProcesses
+from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
+from talos_stacks.simulator.machine.pods import Container, Pod
+from talos_stacks.simulator.machine.services.endpoints import admin_tls
 from talos_stacks.simulator.settings import chosen
 from talos_stacks.simulator.tools.kubernetes import built
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-from talos_stacks.simulator.machine.services.etcd_client import Gateway
-
-_COMPONENTS: Mapping[str, Callable[["Session", Files], dict[str, str]]] = {
+_COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], dict[str, str]]] = {
     API_SERVER: arguments.api_server,
     "kube-controller-manager": arguments.controller_manager,
     "kube-scheduler": arguments.scheduler,
@@ -36,25 +33,25 @@ _PROBE = tls.insecure_context()
 _PROBE.set_alpn_protocols(["http/1.1"])
 _PROBE_TIMEOUT = 2.0  # real seconds
 _SECRETS = "/registry/secrets/"
-"""Encrypted with a key of the machine secrets, which stay out of a lab; an API server that cannot read them is never
-ready."""
+"""Secrets are encrypted with a key from the machine secrets, which stay out of the lab. An API server that cannot
+decrypt them never becomes ready."""
 _WEBHOOKS = ("/registry/validatingwebhookconfigurations/", "/registry/mutatingwebhookconfigurations/")
-"""They lead to pods that only seem to run, and would refuse what the lab's machines write."""
+"""Webhooks point to pods that do not really run, so they would reject every write from the lab's machines."""
 
 
-class ControlPlane(Components):
-    """Owns also the files of the components, which are gone when they stop."""
+class ControlPlane(ControlPlaneProcesses):
+    """Runs the components from Talos's static pods. Their certificates and keys are deleted when they stop."""
 
-    def __init__(self, session: "Session", programs: Path) -> None:
-        """Nothing runs yet; ``programs`` is the folder with the three of them."""
+    def __init__(self, session: BootContext, programs: Path) -> None:
+        """``programs`` is the folder with the three binaries."""
         directory = session.machine.directory
-        children = {name: Child(programs / name, directory / f"{name}.log") for name in _COMPONENTS}
-        super().__init__(session.address, session.machine.world.clock, children)
+        children = {name: ChildProcess(programs / name, directory / f"{name}.log") for name in _COMPONENTS}
+        super().__init__(session.address, session.clock, children)
         self._session = session
-        self._files = Files(directory / "kubernetes-pki")
+        self._files = ComponentFiles(directory / "kubernetes-pki")
         self._secrets_version = ""
         self._containers: dict[str, Container] = {}
-        self._making = Making(session, self)
+        self._applier = ManifestApplier(session, self)
 
     @property
     def containers(self) -> dict[str, Container]:
@@ -65,63 +62,63 @@ class ControlPlane(Components):
         return self._containers
 
     async def run(self) -> None:
-        """Wait for etcd and the kubelet, as static pods do, then keep the components up until cancelled."""
+        """Wait for etcd and the kubelet, as static pods do, then run the components until canceled."""
         session = self._session
         await session.static_pods.start()
-        assert session.etcd  # noqa: S101 - it is healthy by now
+        assert session.etcd  # noqa: S101 - etcd is healthy by now
         if session.machine.restored and not chosen("LAB_IMPORT"):
-            session.machine.record("left-out", objects=await leave_out(session.etcd.local()))
+            session.record("left-out", objects=await _delete_unusable_objects(session.etcd.local()))
         session.machine.restored = False
-        await self.keep_up()
+        await self.supervise()
 
     def close(self) -> None:
-        """Cut everything at once."""
+        """Kill every process and delete the files."""
         super().close()
         self._files.remove()
         self._secrets_version = ""
 
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
-        """Return those of a component, as the configuration has them now."""
+        """Return a component's arguments from the current configuration."""
         version = self._session.static_pods.polled[name].versions[SECRETS_VERSION]
         if version != self._secrets_version:
             self._write_files()
             self._secrets_version = version
         return _COMPONENTS[name](self._session, self._files).items()
 
-    def made_from(self, name: str) -> Pod | None:
+    def desired_spec(self, name: str) -> Pod | None:
         """Return the static pod that the kubelet has for a component."""
         return self._session.static_pods.polled.get(name)
 
-    def started(self, name: str, made_from: object) -> None:
-        """Note the component's new container."""
-        assert isinstance(made_from, Pod)  # noqa: S101 - it is from made_from
-        self._containers[name] = Container(made_from, log=self._children[name].output)
+    def started(self, name: str, spec: object) -> None:
+        """Track the component's new container."""
+        assert isinstance(spec, Pod)  # noqa: S101 - desired_spec returned it
+        self._containers[name] = Container(spec, log=self._children[name].output)
 
     def stopping(self, name: str) -> None:
-        """Record the restart of an API server, and forget a component that is switched off."""
+        """Record an API server restart, and forget the container of a disabled component."""
         if name == API_SERVER:
-            self._session.machine.record("apiserver-restart")
-        if self.made_from(name) is None:
+            self._session.record("apiserver-restart")
+        if self.desired_spec(name) is None:
             del self._containers[name]
 
     def program(self, name: str) -> Path | None:
-        """Return what runs the pod's version; None where that is not built."""
+        """Return the binary for the pod's version, or None if that version is not built."""
         folder = built(tag(self._session.static_pods.polled[name].image))
         return folder / name if folder else None
 
-    def administrator(self) -> ssl.SSLContext:
-        """Return TLS of an administrator, whom Talos can always make: it has the authority's key."""
-        return administrator(self._session.settings)
+    def admin_tls(self) -> ssl.SSLContext:
+        """Return an admin TLS context, which Talos can always issue because it has the CA key."""
+        return admin_tls(self._session.settings)
 
-    async def tend(self) -> None:
-        """Make the objects of the manifests, also of a configuration that came later, and those of faults."""
-        await self._making.look()
-        await hold_pods(self._session.machine.world, self)
+    async def reconcile(self) -> None:
+        """Apply the manifests of the current configuration and the objects of faults, and probe the components."""
+        await self._applier.reconcile()
+        await reconcile_blocking_pdbs(self._session.simulation, self)
         for name, container in list(self.containers.items()):
             if name != API_SERVER and container.running and not container.ready:
                 container.ready = await self._passes_startup_probe(name)
         if not self.running:
-            self._session.machine.record("apiserver-up")
+            self._session.record("apiserver-up")
 
     async def _passes_startup_probe(self, name: str) -> bool:
         with contextlib.suppress(OSError, TimeoutError, ValueError):
@@ -138,9 +135,9 @@ class ControlPlane(Components):
             self._files.encrypt(json.dumps({**head, **settings.encryption}))
 
 
-async def leave_out(etcd: Gateway) -> int:
-    """Delete it, and return how many objects that were; raises EtcdError."""
-    found = [key for prefix in (_SECRETS, *_WEBHOOKS) for key in await etcd.range(prefix)]
-    for key in found:
+async def _delete_unusable_objects(etcd: Gateway) -> int:
+    """Delete the Secrets and webhooks of a restored snapshot, and return their number. Raises EtcdError."""
+    keys = [key for prefix in (_SECRETS, *_WEBHOOKS) for key in await etcd.range(prefix)]
+    for key in keys:
         await etcd.delete(key)
-    return len(found)
+    return len(keys)

@@ -1,53 +1,49 @@
-"""What Talos writes for the components of a control plane: certificates, keys and kubeconfigs. Gone when they stop."""
+"""The certificates, keys and kubeconfigs that Talos writes for the control plane components."""
 
 import base64
 import json
 import shutil
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos.address_map import written
 from talos_stacks.machinery.pki import CLIENT, SERVER
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import authority, section
 from talos_stacks.simulator.machine.pki import Pair
+from talos_stacks.simulator.machine.services.endpoints import API_PORT
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
-API_PORT = 6443
 _SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
 
 
-class Files:
-    """Owns a folder that only its owner can read."""
+class ComponentFiles:
+    """A folder of such files that only its owner can read."""
 
     def __init__(self, folder: Path) -> None:
-        """Remember where; nothing is written yet."""
         self._folder = folder
 
     def __call__(self, name: str) -> str:
-        """Return the path of a file, as an argument names it."""
+        """Return the path of a file, for use in an argument."""
         return str(self._folder / name)
 
     def remove(self) -> None:
-        """Remove them all."""
+        """Delete the folder."""
         shutil.rmtree(self._folder, ignore_errors=True)
 
-    def write(self, session: "Session", hosts: list[str]) -> None:
-        """Write them anew; ``hosts`` are in the certificate of the API server."""
+    def write(self, session: BootContext, hosts: list[str]) -> None:
+        """Replace all files. ``hosts`` are the SANs of the API server certificate."""
         self.remove()
         self._folder.mkdir(parents=True, mode=0o700)
         settings = session.settings
         ca, cluster = settings.kubernetes_ca, settings.cluster
         front = authority(cluster.get("aggregatorCA"))
-        self._pair("ca", Pair(ca.crt, ca.key))
+        self._write_pair("ca", Pair(ca.crt, ca.key))
         self._write("accepted-cas.crt", settings.accepted_kubernetes_cas)
-        self._pair("server", ca.issue("kube-apiserver", [SERVER], hosts=[*_SERVICE_NAMES, *hosts]))
+        self._write_pair("server", ca.issue("kube-apiserver", [SERVER], hosts=[*_SERVICE_NAMES, *hosts]))
         kubelet = ca.issue("apiserver-kubelet-client", [CLIENT], organization="system:masters")
-        self._pair("kubelet-client", kubelet)
+        self._write_pair("kubelet-client", kubelet)
         self._write("front-ca.crt", front.crt)
-        self._pair("front-client", front.issue("front-proxy-client", [CLIENT]))
+        self._write_pair("front-client", front.issue("front-proxy-client", [CLIENT]))
         self._write("service-account.key", base64.b64decode(str(section(cluster.get("serviceAccount")).get("key", ""))))
         for name in ("kube-controller-manager", "kube-scheduler"):
             pair = ca.issue(f"system:{name}", [CLIENT])
@@ -57,15 +53,15 @@ class Files:
             )
 
     def encrypt(self, configuration: str) -> None:
-        """Write with which keys the API server encrypts, if any."""
+        """Write the API server's EncryptionConfiguration, if there is one."""
         if configuration:
             self._write("encryption.json", configuration.encode())
 
     def has(self, name: str) -> bool:
-        """Tell whether a file was written."""
+        """Return whether a file exists."""
         return (self._folder / name).exists()
 
-    def _pair(self, name: str, pair: Pair) -> None:
+    def _write_pair(self, name: str, pair: Pair) -> None:
         self._write(f"{name}.crt", pair.crt)
         self._write(f"{name}.key", pair.key)
 
@@ -75,11 +71,11 @@ class Files:
 
 
 def _kubeconfig(address: str, ca: bytes, pair: Pair) -> Mapping[str, object]:
-    def text(data: bytes) -> str:
+    def encode(data: bytes) -> str:
         return base64.b64encode(data).decode()
 
-    server = {"server": f"https://{written(address, API_PORT)}", "certificate-authority-data": text(ca)}
-    user = {"client-certificate-data": text(pair.crt), "client-key-data": text(pair.key)}
+    server = {"server": f"https://{written(address, API_PORT)}", "certificate-authority-data": encode(ca)}
+    user = {"client-certificate-data": encode(pair.crt), "client-key-data": encode(pair.key)}
     return {
         "apiVersion": "v1",
         "kind": "Config",

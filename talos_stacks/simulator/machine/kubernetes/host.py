@@ -1,20 +1,18 @@
-"""What a kubelet needs to know of its machine, and a Talos machine as it shows itself to its kubelet."""
+"""The kubelet's view of its machine, and the implementation for Talos machines."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-from talos_stacks.simulator.machine.kubernetes.cloud_controller import UNINITIALIZED
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.kubernetes.control_plane import ControlPlane
 from talos_stacks.simulator.machine.services.kubelet import node, servers
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
 LOCALHOST = "127.0.0.1"
+UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 
 
 class Host(Protocol):
-    """The machine under a kubelet; each answer is as of now."""
+    """The machine that a kubelet runs on. Every member returns the current value."""
 
     @property
     def name(self) -> str:
@@ -28,7 +26,7 @@ class Host(Protocol):
 
     @property
     def authority(self) -> bytes:
-        """The authorities that API servers have their certificates from, PEM."""
+        """The CAs that issue the API server certificates, in PEM."""
         ...
 
     @property
@@ -37,40 +35,39 @@ class Host(Protocol):
         ...
 
     @property
-    def ready(self) -> bool:
-        """Whether there is a network for pods before any pod brings one."""
+    def has_pod_network(self) -> bool:
+        """Whether the node has a pod network without a CNI pod."""
         ...
 
     def servers(self) -> Sequence[tuple[str, int]]:
-        """Return where to look for an API server, in this order."""
+        """Return the API servers to try, in order."""
         ...
 
-    def known_as(self) -> str | None:
-        """Return the name that every API server's certificate must have; None for the one it is asked under."""
+    def server_name(self) -> str | None:
+        """Return the name to verify API server certificates against, or None for the host that is connected to."""
         ...
 
     def node(self) -> dict[str, Any]:
-        """Return the Node as it should be, also with what a kubelet may not set itself."""
+        """Return the desired Node, including labels that a kubelet may not set itself."""
         ...
 
     def static_pods(self) -> Iterator[dict[str, Any]]:
-        """Yield the pods that run here whatever the API server says."""
+        """Yield the static pods."""
         ...
 
-    async def mark(self) -> None:
-        """Set on the Node what only an administrator may."""
+    async def label_node(self) -> None:
+        """Set the Node labels that only an admin may set."""
         ...
 
-    def joined(self) -> None:
-        """Hear that the Node is there."""
+    def on_joined(self) -> None:
+        """Handle the registration of the Node."""
         ...
 
 
 class TalosHost:
-    """A machine by its configuration."""
+    """Implements ``Host`` for one boot of a Talos machine, from its configuration."""
 
-    def __init__(self, session: "Session") -> None:
-        """Look at this boot of it."""
+    def __init__(self, session: BootContext) -> None:
         self._session = session
 
     @property
@@ -85,46 +82,46 @@ class TalosHost:
 
     @property
     def authority(self) -> bytes:
-        """The authorities of the configuration."""
+        """The accepted Kubernetes CAs from the configuration."""
         return self._session.settings.accepted_kubernetes_cas
 
     @property
     def token(self) -> str:
-        """The token of the configuration."""
+        """The bootstrap token from the configuration."""
         return str(self._session.settings.cluster.get("token", ""))
 
     @property
-    def ready(self) -> bool:
-        """Whether the configuration names a network plugin."""
+    def has_pod_network(self) -> bool:
+        """Whether the configuration names a CNI plugin."""
         return self._session.settings.cni != "none"
 
     def servers(self) -> Sequence[tuple[str, int]]:
-        """Return its own API server and those that KubePrism knows."""
+        """Return the local API server, the cluster endpoint and the API servers that KubePrism knows."""
         return servers(self._session)
 
-    def known_as(self) -> str | None:
-        """KubePrism and a control plane's own port are both asked on the machine itself."""
+    def server_name(self) -> str | None:
+        """Return localhost if the kubelet connects locally, to KubePrism or to its own node's API server."""
         settings = self._session.settings
         return LOCALHOST if settings.kube_prism or settings.is_control_plane else None
 
     def node(self) -> dict[str, Any]:
         """Return the Node with the labels and taints of the configuration."""
-        found = node(self._session)
+        desired = node(self._session)
         if self._session.settings.external_cloud_provider:
-            found["spec"]["taints"].append({"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"})
-        return found
+            desired["spec"]["taints"].append({"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"})
+        return desired
 
     def static_pods(self) -> Iterator[dict[str, Any]]:
-        """Yield those of a control plane."""
+        """Yield the control plane's static pods."""
         for container in self._session.containers:
             yield container.pod.manifest | {"status": container.pod_status}
 
-    async def mark(self) -> None:
-        """Label the Node, on a machine that has the authority's key."""
+    async def label_node(self) -> None:
+        """Label the Node. Only a control plane node can, because it has the CA key."""
         if isinstance(plane := self._session.kubeapi, ControlPlane):
             labels = {"metadata": {"labels": self.node()["metadata"]["labels"]}}
             await plane.call(f"/api/v1/nodes/{self.name}", "PATCH", labels)
 
-    def joined(self) -> None:
-        """Note it."""
-        self._session.machine.record("kubelet-joined")
+    def on_joined(self) -> None:
+        """Record the join in the journal."""
+        self._session.record("kubelet-joined")

@@ -1,56 +1,54 @@
-"""The manifests that a control plane lists for its cluster: Talos's own, then those of its configuration."""
+"""The bootstrap manifests of a control plane node: Talos's built-in ones, then those from the configuration."""
 
 import ipaddress
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import yaml
 
 from talos_stacks.simulator.machine import releases
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.kubernetes import bootstrap
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 Object = dict[str, Any]
 _SYSTEM = "kube-system"
 _RBAC = "rbac.authorization.k8s.io"
 _DNS, _PROXY = {"k8s-app": "kube-dns"}, {"k8s-app": "kube-proxy", "tier": "node"}
-_EVERYWHERE = [{"operator": "Exists", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
+_TOLERATE_ALL = [{"operator": "Exists", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
 
 
-def manifests(session: "Session") -> dict[str, list[Object]]:
-    """Return the objects of each by its id, as Talos sorts them; none where no real Kubernetes runs.
+def manifests(session: BootContext) -> dict[str, list[Object]]:
+    """Return the objects by manifest ID, in Talos's order. Empty unless the lab runs a real Kubernetes.
 
-    What Talos fetches from elsewhere is there without an object: nothing leaves the lab.
+    A manifest that Talos would download is listed without objects, because the lab makes no external requests.
     """
     settings = session.settings
-    if not (session.machine.world.kubernetes and settings.is_control_plane and session.configured):
+    if not (session.simulation.kubernetes and settings.is_control_plane and session.configured):
         return {}
-    found = bootstrap.manifests(session)
+    by_id = bootstrap.manifests(session)
     if not section(settings.cluster.get("proxy")).get("disabled"):
-        found["10-kube-proxy"] = list(_proxy(settings.image("proxy")))
+        by_id["10-kube-proxy"] = list(_proxy(settings.image("proxy")))
     if not section(settings.cluster.get("coreDNS")).get("disabled"):
-        found["11-core-dns"] = list(_dns(session))
-        found["11-core-dns-svc"] = [_dns_service(session)]
+        by_id["11-core-dns"] = list(_dns(session))
+        by_id["11-core-dns-svc"] = [_dns_service(session)]
     for url in settings.cluster.get("extraManifests") or ():
-        found[f"99-{url}"] = []
-    for each in settings.cluster.get("inlineManifests") or ():
-        found[f"99-{each['name']}"] = list(_parsed(each["contents"]))
-    return dict(sorted(found.items()))
+        by_id[f"99-{url}"] = []
+    for manifest in settings.cluster.get("inlineManifests") or ():
+        by_id[f"99-{manifest['name']}"] = list(_parse(manifest["contents"]))
+    return dict(sorted(by_id.items()))
 
 
-def _parsed(text: str) -> Iterator[Object]:
+def _parse(text: str) -> Iterator[Object]:
     for document in yaml.load_all(text, Loader=yaml.CSafeLoader):
         if isinstance(document, dict) and document:
             items = document["items"] if str(document.get("kind", "")).endswith("List") else (document,)
-            yield from map(_without_nothing, items)
+            yield from map(_without_null_metadata, items)
 
 
-def _without_nothing(found: Object) -> Object:
-    """Return it without empty keys in its metadata, which many charts have."""
-    return {**found, "metadata": {key: value for key, value in found["metadata"].items() if value is not None}}
+def _without_null_metadata(obj: Object) -> Object:
+    """Return an object without the null metadata fields that many Helm charts render."""
+    return {**obj, "metadata": {key: value for key, value in obj["metadata"].items() if value is not None}}
 
 
 def _proxy(image: str) -> Iterator[Object]:
@@ -61,13 +59,13 @@ def _proxy(image: str) -> Iterator[Object]:
         "hostNetwork": True,
         "priorityClassName": "system-cluster-critical",
         "serviceAccountName": "kube-proxy",
-        "tolerations": _EVERYWHERE,
+        "tolerations": _TOLERATE_ALL,
     }
     spec = {"selector": {"matchLabels": _PROXY}, "template": {"metadata": {"labels": _PROXY}, "spec": pod}}
     yield _object("apps/v1", "DaemonSet", "kube-proxy", spec=spec)
 
 
-def _dns(session: "Session") -> Iterator[Object]:
+def _dns(session: BootContext) -> Iterator[Object]:
     network = section(session.settings.cluster.get("network"))
     yield _object("v1", "ServiceAccount", "coredns")
     rule = {"apiGroups": [""], "resources": ["endpoints", "services", "pods", "namespaces"], "verbs": ["list", "watch"]}
@@ -88,7 +86,7 @@ def _dns(session: "Session") -> Iterator[Object]:
     yield _object("apps/v1", "Deployment", "coredns", spec=spec)
 
 
-def _dns_service(session: "Session") -> Object:
+def _dns_service(session: BootContext) -> Object:
     address = str(ipaddress.ip_network(session.settings.service_subnets[0])[10])
     ports = [{"name": name, "port": 53, "protocol": kind} for name, kind in (("dns", "UDP"), ("dns-tcp", "TCP"))]
     return _object("v1", "Service", "kube-dns", spec={"clusterIP": address, "selector": _DNS, "ports": ports})

@@ -1,4 +1,4 @@
-"""What the small API server says that it serves: kubectl asks before anything else. It serves Nodes, nothing more."""
+"""The API discovery documents, which kubectl requests first. They list only Nodes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -16,4 +16,4 @@ DISCOVERY: Mapping[str, Mapping[str, Any]] = {
     "/apis": {"kind": "APIGroupList", "apiVersion": "v1", "groups": []},
     "/api/v1": {"kind": "APIResourceList", "groupVersion": "v1", "resources": [_NODES]},
 }
-"""Documents by path, in the form that is not aggregated: clients take it where they are offered no other."""
+"""The documents by path, in the unaggregated format that clients fall back to."""

@@ -1,34 +1,31 @@
-"""The Nodes of a small API server, kept in the real etcd."""
+"""The Nodes of the mini API server, stored in the real etcd."""
 
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
 from talos_stacks.simulator.machine.pki import issued_by
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, Gateway
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 _PREFIX = "/registry/minions/"
 
 
 class Nodes:
-    """Reads and writes Nodes through this control plane's etcd; every method raises EtcdError."""
+    """Reads and writes Nodes through the local etcd member. Any access can raise EtcdError."""
 
-    def __init__(self, session: "Session") -> None:
-        """Remember where etcd is."""
+    def __init__(self, session: BootContext) -> None:
         self._session = session
 
-    async def all(self) -> list[dict[str, Any]]:
-        """Every Node, with its condition as of now."""
+    async def list_all(self) -> list[dict[str, Any]]:
+        """Return every Node with its current Ready condition."""
         stored = await self._etcd().range(_PREFIX)
         joined = self._joined()
         return [self._with_condition(json.loads(value), joined) for value in stored.values()]
 
     async def one(self, name: str) -> dict[str, Any] | None:
-        """One Node."""
+        """Return one Node, or None."""
         stored = await self._etcd().get(_PREFIX + name)
         return self._with_condition(json.loads(stored), self._joined(name)) if stored else None
 
@@ -53,11 +50,11 @@ class Nodes:
         await self._etcd().update(_PREFIX + name, merge)
 
     async def delete(self, name: str) -> None:
-        """Forget a Node; its machine registers another one when it boots."""
+        """Delete a Node. Its machine registers a new one on the next boot."""
         await self._etcd().delete(_PREFIX + name)
 
     def lease(self, name: str) -> dict[str, Any] | None:
-        """The Lease of a Node whose kubelet sends heartbeats now."""
+        """Return the Lease of a Node, or None if its kubelet is not sending heartbeats."""
         if name not in self._joined(name):
             return None
         renewed = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
@@ -69,16 +66,14 @@ class Nodes:
         return self._session.etcd.local()
 
     def _joined(self, only: str = "") -> set[str]:
-        """The names of the Nodes, or of ``only`` one, whose kubelet runs and has a certificate that is accepted."""
-        world, settings = self._session.machine.world, self._session.settings
-        accepted = {
-            peer.session.settings.accepted_kubernetes_cas for peer in world.control_planes(settings) if peer.session
-        }
-        sessions = (peer.session for peer in world.peers(settings) if peer.session and peer.session.kubelet.joined)
+        """Return the names of the Nodes whose kubelet runs with an accepted certificate. ``only`` checks one Node."""
+        accepted = {peer.settings.accepted_kubernetes_cas for peer in self._session.control_planes()}
         return {
-            session.hostname
-            for session in sessions
-            if only in ("", session.hostname) and any(issued_by(session.kubelet.certificate, cas) for cas in accepted)
+            peer.hostname
+            for peer in self._session.peers()
+            if peer.kubelet.joined
+            and only in ("", peer.hostname)
+            and any(issued_by(peer.kubelet.certificate, cas) for cas in accepted)
         }
 
     def _with_condition(self, node: dict[str, Any], joined: set[str]) -> dict[str, Any]:
@@ -90,16 +85,15 @@ class Nodes:
         return node
 
 
-def static_pods(session: "Session", app: str) -> list[dict[str, Any]]:
-    """The mirror pods of one control plane component, one on every control plane that has started it."""
+def static_pods(session: BootContext, app: str) -> list[dict[str, Any]]:
+    """Return the mirror pods of a control plane component, one for each node that has started it."""
     pods = []
-    for peer in session.machine.world.control_planes(session.settings):
-        other = peer.session
-        if other and other.kubeapi and other.kubelet.joined and (container := other.kubeapi.containers.get(app)):
+    for peer in session.control_planes():
+        if peer.kubeapi and peer.kubelet.joined and (container := peer.kubeapi.containers.get(app)):
             pod = container.pod.manifest
-            pod["metadata"] |= {"name": f"{app}-{other.hostname}", "namespace": "kube-system"}
-            pod["spec"]["nodeName"] = other.hostname
-            pods.append(pod | {"status": container.pod_status | {"hostIP": other.address}})
+            pod["metadata"] |= {"name": f"{app}-{peer.hostname}", "namespace": "kube-system"}
+            pod["spec"]["nodeName"] = peer.hostname
+            pods.append(pod | {"status": container.pod_status | {"hostIP": peer.address}})
     return pods
 
 

@@ -1,4 +1,4 @@
-"""Which Nodes a list asks for. What is not simulated is refused: to pass over it would be a wrong answer."""
+"""Label selectors for Node lists. Unsupported queries are rejected, because ignoring them would give wrong results."""
 
 import re
 from collections.abc import Mapping
@@ -7,17 +7,17 @@ from typing import Any
 _LABEL = re.compile(r"([\w./-]+)(?:==?([\w.-]*))?")
 
 
-def not_simulated(query: Mapping[str, str]) -> str:
-    """Say what of a query cannot be answered; empty where all of it can."""
+def unsupported_query_error(query: Mapping[str, str]) -> str:
+    """Return an error message for the unsupported part of a query, or an empty string."""
     for name in ("watch", "fieldSelector"):
         if name in query:
             return f"{name} is not simulated"
-    strange = [term for term in _terms(query.get("labelSelector", "")) if not _LABEL.fullmatch(term)]
-    return f"the label selector {strange[0]} is not simulated; KEY and KEY=VALUE are" if strange else ""
+    unsupported = [term for term in _terms(query.get("labelSelector", "")) if not _LABEL.fullmatch(term)]
+    return f"the label selector {unsupported[0]} is not simulated; use KEY or KEY=VALUE" if unsupported else ""
 
 
 def matches(node: Mapping[str, Any], selector: str) -> bool:
-    """Tell whether the labels of a Node match every term of a selector that can be answered."""
+    """Return whether a Node's labels match every term of a supported selector."""
     labels = node["metadata"]["labels"]
     for term in _terms(selector):
         key, value = _LABEL.fullmatch(term).groups()  # type: ignore[union-attr]

@@ -1,28 +1,26 @@
-"""A small kube-apiserver: health, version, nodes and bootstrap tokens, kept in the real etcd."""
+"""A minimal kube-apiserver that serves health, version, Nodes and bootstrap tokens from the real etcd."""
 
 import asyncio
 import json
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.machinery.pki import CLIENT, SERVER
 from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.http import Answer, Request, WebServer
-from talos_stacks.simulator.machine.mini_apiserver import selectors as kube_nodes
-from talos_stacks.simulator.machine.mini_apiserver import table as kube_table
+from talos_stacks.simulator.machine.mini_apiserver import selectors, table
 from talos_stacks.simulator.machine.mini_apiserver.discovery import DISCOVERY
 from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes, static_pods
+from talos_stacks.simulator.machine.mini_apiserver.simulated_pods import run_pods
 from talos_stacks.simulator.machine.mini_apiserver.tokens import SECRETS, Tokens
 from talos_stacks.simulator.machine.pki import server_context
+from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError
-from talos_stacks.simulator.machine.services.kubelet import API_PORT, node_ips
-from talos_stacks.simulator.machine.services.pods import Container
-from talos_stacks.simulator.machine.services.simulated_pods import run_pods
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.services.endpoints import API_PORT
+from talos_stacks.simulator.machine.services.kubelet import node_ips
 
 _NODES = "/api/v1/nodes"
 _NODE = f"{_NODES}/"
@@ -37,76 +35,75 @@ _LISTS = {
     f"/apis/apps/v1/{_SYSTEM}/deployments": "DeploymentList",
 }
 _ADMIN = "system:masters"
-_GRACE = 5.0  # real seconds for what is still to be answered
+_GRACE = 5.0  # real seconds for in-flight requests to finish
 
 
 class KubeApi:
-    """One control plane's API server: on its own address, and on a shared one while it is held here.
+    """The API server of one control plane node. It listens on the node's address and on the VIPs that the node holds.
 
-    Takes client certificates of the cluster's authority and the bootstrap token for registering a Node; anonymous
-    calls are refused, as Talos configures it. Ready only while etcd answers.
+    It accepts client certificates from the cluster CA, and the bootstrap token for registering a Node. Anonymous
+    requests are rejected, as Talos configures it. It is ready only while etcd responds.
     """
 
-    def __init__(self, session: "Session") -> None:
-        """Nothing listens yet."""
+    def __init__(self, session: BootContext) -> None:
         self._session = session
-        self._web = WebServer(self._serve)
-        self._shared: dict[str, asyncio.Server] = {}
+        self._http = WebServer(self._serve)
+        self._vip_servers: dict[str, asyncio.Server] = {}
         self.running = False
         self.containers: dict[str, Container] = {}
         self.nodes = Nodes(session)
         self.tokens = Tokens(session)
 
     async def run(self) -> None:
-        """Run the static pods until cancelled."""
+        """Run the static pods until canceled."""
         await run_pods(self._session, self)
 
     async def listen(self) -> None:
-        """Start to serve, as soon as the address is free and the arguments fit."""
+        """Start serving as soon as the address is free and the arguments are valid."""
         session = self._session
-        self._web = WebServer(self._serve)
+        self._http = WebServer(self._serve)
         while not self.running:
-            self.running = _starts(session) and await self._listen(session.address) is not None
+            self.running = _has_valid_arguments(session) and await self._listen(session.address) is not None
             if not self.running:
-                await session.machine.world.clock.sleep(durations.RETRY, at_least=0.5)
+                await session.clock.sleep(durations.RETRY, at_least=0.5)
         for vip in session.vips:
             if vip.held:
                 await self.hold(vip.ip)
-        session.machine.record("apiserver-up")
+        session.record("apiserver-up")
 
     async def hold(self, ip: str) -> bool:
-        """Serve a shared address too; false while that cannot be."""
-        if ip in self._shared:
+        """Serve on a VIP too. Return False if that is not possible yet."""
+        if ip in self._vip_servers:
             return True
         server = await self._listen(ip) if self.running else None
         if server:
-            self._shared[ip] = server
+            self._vip_servers[ip] = server
         return server is not None
 
     def release(self, ip: str) -> None:
-        """Stop serving a shared address."""
-        if server := self._shared.pop(ip, None):
+        """Stop serving on a VIP."""
+        if server := self._vip_servers.pop(ip, None):
             server.close()
 
     async def stop(self) -> None:
-        """End as a process that is told to: it takes no new connection, and answers what it was asked."""
-        await self._web.finish(_GRACE)
+        """Stop gracefully: accept no new connections, and finish the in-flight requests."""
+        await self._http.finish(_GRACE)
         self.close()
 
     def close(self) -> None:
-        """Stop, and cut every connection."""
+        """Stop immediately and abort every connection."""
         self.running = False
-        self._shared.clear()
-        self._web.close()
+        self._vip_servers.clear()
+        self._http.close()
 
-    async def registered(self) -> list[dict[str, Any]]:
+    async def list_nodes(self) -> list[dict[str, Any]]:
         """Return every Node."""
-        return await self.nodes.all()
+        return await self.nodes.list_all()
 
     async def ready(self) -> bool:
-        """Whether it would answer /readyz with ok.
+        """Return whether /readyz would succeed.
 
-        A read fails while another member takes the lead, and a real API server's client of etcd asks again.
+        The etcd read is tried twice. It fails during a leader change, and the real API server's etcd client retries.
         """
         etcd = self._session.etcd
         try:
@@ -129,7 +126,7 @@ class KubeApi:
         )
         pair = settings.kubernetes_ca.issue("kube-apiserver", [SERVER], hosts=[host for host in hosts if host])
         try:
-            return await self._web.listen(address, API_PORT, server_context(pair, settings.accepted_kubernetes_cas))
+            return await self._http.listen(address, API_PORT, server_context(pair, settings.accepted_kubernetes_cas))
         except OSError:
             return None
 
@@ -137,8 +134,8 @@ class KubeApi:
         """Add the header that the running process has a flag for. Source: ``WithHSTS`` in k8s.io/apiserver."""
         container = self.containers.get(API_SERVER)
         directives = dict(container.pod.flags).get("strict-transport-security-directives") if container else None
-        answer = await self._route(request)
-        return replace(answer, headers={"strict-transport-security": directives}) if directives else answer
+        response = await self._route(request)
+        return replace(response, headers={"strict-transport-security": directives}) if directives else response
 
     async def _route(self, request: Request) -> Answer:
         path = request.path.partition("?")[0]
@@ -161,7 +158,7 @@ class KubeApi:
         except EtcdError as error:
             return _status(500, str(error))
         except (ValueError, KeyError, TypeError):
-            return _status(400, "the body is not what was expected")
+            return _status(400, "invalid request body")
 
     async def _health(self, path: str) -> Answer:
         if path == "/livez" or await self.ready():
@@ -184,49 +181,49 @@ class KubeApi:
             node = await self.nodes.one(name)
             if request.method == "DELETE":
                 await self.nodes.delete(name)
-            if node and kube_table.wanted(request.headers):
-                return Answer.of(kube_table.nodes_table([node]))
+            if node and table.is_requested(request.headers):
+                return Answer.of(table.nodes_table([node]))
             return Answer.of(node) if node else _status(404, f'nodes "{name}" not found')
         return _status(404, "the server could not find the requested resource")
 
     async def _list(self, path: str, request: Request) -> Answer:
         version = "/".join(path.split("/")[2:4]) if path.startswith("/apis/") else "v1"
         query = {key: values[0] for key, values in parse_qs(urlsplit(request.path).query).items()}
-        if path == _NODES and (told := kube_nodes.not_simulated(query)):
-            return _status(400, told)
+        if path == _NODES and (error := selectors.unsupported_query_error(query)):
+            return _status(400, error)
         items = await self._items(path, query.get("labelSelector", ""))
-        if path == _NODES and kube_table.wanted(request.headers):
-            return Answer.of(kube_table.nodes_table(items))
+        if path == _NODES and table.is_requested(request.headers):
+            return Answer.of(table.nodes_table(items))
         return Answer.of({"kind": _LISTS[path], "apiVersion": version, "metadata": {}, "items": items})
 
     async def _secret(self, request: Request, name: str) -> Answer:
-        if request.method == "PATCH":  # an apply: nobody else manages these here
+        if request.method == "PATCH":  # a server-side apply; these Secrets have no other field manager
             await self.tokens.put(name, json.loads(request.body))
-        found = await self.tokens.one(name)
+        secret = await self.tokens.get(name)
         if request.method == "DELETE":
             await self.tokens.delete(name)
-        return Answer.of(found) if found else _status(404, f'secrets "{name}" not found')
+        return Answer.of(secret) if secret else _status(404, f'secrets "{name}" not found')
 
     async def _items(self, path: str, selector: str) -> list[dict[str, Any]]:
         if path == _NODES:
-            return [node for node in await self.nodes.all() if kube_nodes.matches(node, selector)]
+            return [node for node in await self.nodes.list_all() if selectors.matches(node, selector)]
         named = selector.replace(" ", "").removeprefix("k8s-app").strip("=")
         apps = (
             STATIC_PODS if selector == "tier=control-plane" else named.removeprefix("in(").removesuffix(")").split(",")
         )
-        found = [pod for app in STATIC_PODS if app in apps for pod in static_pods(self._session, app)]
-        return found if path.endswith("/pods") else []
+        pods = [pod for app in STATIC_PODS if app in apps for pod in static_pods(self._session, app)]
+        return pods if path.endswith("/pods") else []
 
     async def _register(self, request: Request, name: str) -> Answer:
-        await self.tokens.make()
-        if not await self.tokens.takes(request.headers.get("authorization", "").removeprefix("Bearer ")):
+        await self.tokens.ensure_secret()
+        if not await self.tokens.is_valid(request.headers.get("authorization", "").removeprefix("Bearer ")):
             return _status(401, "Unauthorized")
         node, before = json.loads(request.body), await self.nodes.one(name)
         created = before["metadata"].get("creationTimestamp") if before else None
-        node["metadata"]["creationTimestamp"] = created or kube_table.timestamp()
+        node["metadata"]["creationTimestamp"] = created or table.timestamp()
         await self.nodes.put(name, node)
         issued = self._session.settings.kubernetes_ca.issue(f"system:node:{name}", [CLIENT])
-        return Answer.of({"certificate": issued.crt.decode()})  # in place of a certificate signing request
+        return Answer.of({"certificate": issued.crt.decode()})  # replaces the certificate signing request flow
 
 
 def _status(code: int, message: str) -> Answer:
@@ -235,7 +232,7 @@ def _status(code: int, message: str) -> Answer:
     return Answer.of({**body, "reason": reasons.get(code, "InternalError")}, code)
 
 
-def _starts(session: "Session") -> bool:
-    """Whether kube-apiserver takes its arguments: the first services are of the family of its own address."""
-    own = next(iter(node_ips(session)), "")
-    return bool(own) and (":" in own) is (":" in session.settings.service_subnets[0])
+def _has_valid_arguments(session: BootContext) -> bool:
+    """Return whether kube-apiserver would start: the first service CIDR must have the IP family of its address."""
+    address = next(iter(node_ips(session)), "")
+    return bool(address) and (":" in address) is (":" in session.settings.service_subnets[0])

@@ -1,4 +1,4 @@
-"""Nodes as the table that ``kubectl get nodes`` prints: the API server makes it, with the columns of the real one."""
+"""Format Nodes as the Table that ``kubectl get nodes`` prints, with the columns of the real API server."""
 
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
@@ -11,8 +11,8 @@ _WIDE = ("Internal-IP", "External-IP", "OS-Image", "Kernel-Version", "Container-
 _AGES = ((timedelta(days=1), "d"), (timedelta(hours=1), "h"), (timedelta(minutes=1), "m"))
 
 
-def wanted(headers: Mapping[str, str]) -> bool:
-    """Tell whether a client asks for a table."""
+def is_requested(headers: Mapping[str, str]) -> bool:
+    """Return whether the client requests a Table."""
     return "as=Table" in headers.get("accept", "")
 
 
@@ -32,7 +32,7 @@ def nodes_table(nodes: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
 
 
 def timestamp() -> str:
-    """Return now as Kubernetes writes it. It is real time: that of kubectl, which works out the age."""
+    """Return the current time in Kubernetes's format. It is real time, like the clock that kubectl uses for ages."""
     return f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
 
 
@@ -45,7 +45,7 @@ def _cells(node: Mapping[str, Any]) -> list[str]:
         or "<none>",
         _age(metadata.get("creationTimestamp")),
         info.get("kubeletVersion", "<unknown>"),
-        next((each["address"] for each in status["addresses"] if each["type"] == "InternalIP"), "<none>"),
+        next((entry["address"] for entry in status["addresses"] if entry["type"] == "InternalIP"), "<none>"),
         "<none>",
         info.get("osImage", "<unknown>"),
         "<unknown>",
@@ -54,7 +54,7 @@ def _cells(node: Mapping[str, Any]) -> list[str]:
 
 
 def _status(node: Mapping[str, Any]) -> str:
-    ready = next((each["status"] for each in node["status"]["conditions"] if each["type"] == "Ready"), "Unknown")
+    ready = next((entry["status"] for entry in node["status"]["conditions"] if entry["type"] == "Ready"), "Unknown")
     cordoned = ",SchedulingDisabled" if node["spec"].get("unschedulable") else ""
     return ("Ready" if ready == "True" else "NotReady") + cordoned
 

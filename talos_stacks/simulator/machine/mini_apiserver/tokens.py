@@ -1,53 +1,50 @@
-"""The bootstrap tokens of a small API server: Secrets in the real etcd, with which kubelets register their Nodes."""
+"""The bootstrap tokens of the mini API server: Secrets in the real etcd, with which kubelets register their Nodes."""
 
 import base64
 import json
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
 from talos_stacks.simulator.machine.kubernetes.bootstrap import manifests
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, Gateway
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 SECRETS = "/api/v1/namespaces/kube-system/secrets/"
-_KEPT = "/registry/secrets/kube-system/"
+_PREFIX = "/registry/secrets/kube-system/"
 
 
 class Tokens:
-    """Reads and writes Secrets through this control plane's etcd; every method raises EtcdError."""
+    """Reads and writes Secrets through the local etcd member. Any access can raise EtcdError."""
 
-    def __init__(self, session: "Session") -> None:
-        """Remember where etcd is."""
+    def __init__(self, session: BootContext) -> None:
         self._session = session
 
-    async def make(self) -> None:
-        """Make the Secret of the token in the configuration where it is missing, as Talos does."""
+    async def ensure_secret(self) -> None:
+        """Create the Secret for the configured token if it is missing, as Talos does."""
         (token,) = manifests(self._session)["00-kubelet-bootstrapping-token"]
         name = token["metadata"]["name"]
-        if await self.one(name) is None:
+        if await self.get(name) is None:
             data = {key: base64.b64encode(value.encode()).decode() for key, value in token["stringData"].items()}
             await self.put(name, {**token, "data": data})
 
-    async def one(self, name: str) -> dict[str, Any] | None:
-        """One Secret."""
-        stored = await self._etcd().get(_KEPT + name)
+    async def get(self, name: str) -> dict[str, Any] | None:
+        """Return one Secret, or None."""
+        stored = await self._etcd().get(_PREFIX + name)
         return json.loads(stored) if stored else None
 
     async def put(self, name: str, secret: Mapping[str, Any]) -> None:
-        """Keep a Secret."""
-        await self._etcd().put(_KEPT + name, json.dumps(secret).encode())
+        """Store a Secret."""
+        await self._etcd().put(_PREFIX + name, json.dumps(secret).encode())
 
     async def delete(self, name: str) -> None:
-        """Forget a Secret."""
-        await self._etcd().delete(_KEPT + name)
+        """Delete a Secret."""
+        await self._etcd().delete(_PREFIX + name)
 
-    async def takes(self, token: str) -> bool:
-        """Whether there is a Secret of a token."""
-        public, _, secret = token.partition(".")
-        found = await self.one(f"bootstrap-token-{public}")
-        return found is not None and base64.b64decode(found["data"]["token-secret"]).decode() == secret
+    async def is_valid(self, token: str) -> bool:
+        """Return whether a token matches a stored Secret."""
+        token_id, _, secret = token.partition(".")
+        stored = await self.get(f"bootstrap-token-{token_id}")
+        return stored is not None and base64.b64decode(stored["data"]["token-secret"]).decode() == secret
 
     def _etcd(self) -> Gateway:
         if self._session.etcd is None:

@@ -1,17 +1,28 @@
-"""What a resource of a machine is, whatever its type."""
+"""Types that all COSI resources share."""
 
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.services.registry import ServiceContext
+from talos_stacks.simulator.machine.views import UserPodsView
+
+
+class ResourceContext(ServiceContext, Protocol):
+    """The state of a boot session that resources are computed from."""
+
+    boot_id: str
+    versions: "Versions"
+
+    @property
+    def user_pods(self) -> UserPodsView:
+        """The static pods from ``machine.pods``."""
 
 
 @dataclass(frozen=True)
 class Item:
-    """One resource: its id and its content, for programs and for people (YAML; JSON is YAML)."""
+    """One resource: its ID, and its spec as protobuf and as YAML (usually in JSON syntax)."""
 
     id: str
     proto: bytes
@@ -19,47 +30,50 @@ class Item:
 
 
 @dataclass(frozen=True)
-class Kind:
-    """One type of resource; a sensitive one is for administrators. ``since``: the minor version that has it first.
+class ResourceType:
+    """A resource type.
 
-    ``columns`` of a table have a name, and the place in the content for people.
+    Attributes:
+        items: Yields the current resources of this type.
+        sensitive: Whether reading requires os:admin.
+        since: The first Talos minor version that has this type.
+        columns: The table columns, as name and JSONPath into the YAML spec.
     """
 
     type: str
     namespace: str
     aliases: tuple[str, ...]
-    items: "Callable[[Session], Iterator[Item]]"
+    items: Callable[[ResourceContext], Iterator[Item]]
     sensitive: bool = False
     since: int = 0
     columns: tuple[tuple[str, str], ...] = ()
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Every short name it is found by."""
+        """The plural and singular short names."""
         plural = self.type.partition(".")[0].lower()
         return (plural, singular(plural))
 
 
 def singular(plural: str) -> str:
-    """The name of one of several."""
+    """Return the singular of a type name."""
     if plural.endswith("ies"):
         return plural.removesuffix("ies") + "y"
     return plural.removesuffix("es") if plural.endswith("ses") else plural.removesuffix("s")
 
 
 class Versions:
-    """The versions of the resources of one session: each counts up when its content changes."""
+    """The resource versions of one boot session. A version is incremented when the resource's content changes."""
 
     def __init__(self) -> None:
-        """Nothing was seen yet."""
-        self._seen: dict[str, tuple[bytes, int]] = {}
+        self._current: dict[str, tuple[bytes, int]] = {}
         self.changed: dict[str, float] = {}
-        """When each resource got its version, as Unix time."""
+        """The Unix time at which each resource last changed."""
 
     def of(self, key: str, content: bytes) -> int:
-        """The version of a resource with this content, from 1 on."""
-        before, version = self._seen.get(key, (b"", 0))
+        """Return the version of a resource that now has this content. Versions start at 1."""
+        before, version = self._current.get(key, (b"", 0))
         if before != content or not version:
-            self._seen[key] = (content, version + 1)
+            self._current[key] = (content, version + 1)
             self.changed[key] = time.time()
-        return self._seen[key][1]
+        return self._current[key][1]

@@ -7,52 +7,49 @@ read are real; a digest of the other settings makes its version change when they
 import hashlib
 import json
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from google.protobuf.json_format import ParseDict
 from google.protobuf.struct_pb2 import Struct
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.api import wire
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests
-from talos_stacks.simulator.machine.resources.base import Item, Kind
+from talos_stacks.simulator.machine.resources import wire
+from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.settings import Settings
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
 
 API_SERVER, SCHEDULER = "kube-apiserver", "kube-scheduler"
 SECTIONS = {API_SERVER: "apiServer", "kube-controller-manager": "controllerManager", SCHEDULER: "scheduler"}
-"""Where the configuration has each component, below ``cluster``."""
+"""The configuration key of each component, below ``cluster``."""
 STATIC_PODS = tuple(SECTIONS)
 _TYPES = dict(zip(STATIC_PODS, ("APIServerConfigs", "ControllerManagerConfigs", "SchedulerConfigs"), strict=True))
 _DOCUMENTS = {"kube-controller-manager": "KubeControllerManagerConfig", SCHEDULER: "KubeSchedulerConfig"}
 _NOT_IN_THE_POD = ("certSANs", "admissionControl", "auditPolicy", "authorizationConfig")
 _DIGEST = 100  # a field number that no spec has
-_Items = Callable[["Session"], Iterator[Item]]
+_Items = Callable[[ResourceContext], Iterator[Item]]
 
 
-def image_of(session: "Session", app: str) -> str:
-    """The image of a static pod."""
+def image_of(session: ResourceContext, app: str) -> str:
+    """Return the image of a static pod."""
     return session.settings.image(SECTIONS[app])
 
 
 def is_enabled(settings: Settings, app: str) -> bool:
-    """Return whether the configuration leaves a control plane component switched on."""
+    """Return whether a control plane component is enabled in the configuration."""
     if section(section(settings.machine.get("controlPlane")).get(SECTIONS[app])).get("disabled"):
         return False
-    return app == API_SERVER or all(each.get("enabled") is not False for each in settings.kind(_DOCUMENTS[app]))
+    return app == API_SERVER or all(document.get("enabled") is not False for document in settings.kind(_DOCUMENTS[app]))
 
 
-def version_of(session: "Session", app: str) -> str:
-    """The version of the resource that a static pod is rendered from: from Talos 1.14 on, the final one."""
+def version_of(session: ResourceContext, app: str) -> str:
+    """Return the version of the resource that a static pod is rendered from (the final one since Talos 1.14)."""
     return versions(session, COMPONENTS[app])[-1]
 
 
-def versions(session: "Session", kind: Kind) -> list[str]:
+def versions(session: ResourceContext, kind: ResourceType) -> list[str]:
     """Bring the resources of a type up to date, and return their versions."""
     return [str(session.versions.of(f"{kind.type}/{item.id}", item.proto)) for item in kind.items(session)]
 
@@ -69,19 +66,19 @@ def _struct(name: str, key: str, content: dict[str, Any]) -> Item:
     )
 
 
-def _is_control_plane(session: "Session") -> bool:
+def _is_control_plane(session: ResourceContext) -> bool:
     return session.configured and session.settings.is_control_plane
 
 
 def _component(app: str) -> _Items:
-    def items(session: "Session") -> Iterator[Item]:
+    def items(session: ResourceContext) -> Iterator[Item]:
         if not _is_control_plane(session):
             return
         settings, image = session.settings, image_of(session, app)
-        own = {key: value for key, value in settings.component(SECTIONS[app]).items() if key not in _NOT_IN_THE_POD}
+        config = {key: value for key, value in settings.component(SECTIONS[app]).items() if key not in _NOT_IN_THE_POD}
         shared = (settings.service_subnets, settings.external_cloud_provider) if app != SCHEDULER else ()
         fields = [(1, image)] if app == API_SERVER else [(1, is_enabled(settings, app)), (2, image)]
-        fields.append(_digest(own, shared, settings.endpoint_url if app == API_SERVER else ""))
+        fields.append(_digest(config, shared, settings.endpoint_url if app == API_SERVER else ""))
         yield Item(app, wire.message(*fields), json.dumps({"image": image}))
         if releases.minor(session.entry.version) >= releases.FINAL_CONFIGS:
             accounts = [*settings.kind("KubeServiceAccountConfig")] if app == API_SERVER else []
@@ -91,15 +88,15 @@ def _component(app: str) -> _Items:
 
 
 def _config_file(name: str, key: str, document: str) -> _Items:
-    def items(session: "Session") -> Iterator[Item]:
+    def items(session: ResourceContext) -> Iterator[Item]:
         if _is_control_plane(session):
-            given = session.settings.component("apiServer").get(key), [*session.settings.kind(document)]
-            yield Item(name, wire.message(_digest(given)), "{}")
+            config = session.settings.component("apiServer").get(key), [*session.settings.kind(document)]
+            yield Item(name, wire.message(_digest(config)), "{}")
 
     return items
 
 
-def _root_secrets(session: "Session") -> Iterator[Item]:
+def _root_secrets(session: ResourceContext) -> Iterator[Item]:
     """Everything in ``NewRootKubernetesController`` of Talos's secrets/root.go, the bootstrap token too."""
     if _is_control_plane(session):
         settings = session.settings
@@ -107,31 +104,31 @@ def _root_secrets(session: "Session") -> Iterator[Item]:
         yield Item("k8s", wire.message(_digest(keys, settings.encryption, settings.api_sans, settings.endpoint)), "{}")
 
 
-def _issued_secrets(session: "Session") -> Iterator[Item]:
+def _issued_secrets(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
         yield Item("k8s-certs", wire.message(_digest(session.static_pods.issued_for)), "{}")
 
 
-def _kubelet_config(session: "Session") -> Iterator[Item]:
+def _kubelet_config(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         image = session.settings.image("kubelet")
         digest = _digest(session.settings.component("kubelet"))
         yield Item("kubelet", wire.message((1, image), digest), json.dumps({"image": image}))
 
 
-def _kubelet_spec(session: "Session") -> Iterator[Item]:
+def _kubelet_spec(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         settings = session.settings
-        image, own = settings.image("kubelet"), settings.component("kubelet")
+        image, config = settings.image("kubelet"), settings.component("kubelet")
         arguments = [
-            f"--{name}={value}" for name, value in (("hostname-override", session.hostname), *extra_flags(own))
+            f"--{name}={value}" for name, value in (("hostname-override", session.hostname), *extra_flags(config))
         ]
-        digest = _digest(own, session.hostname, settings.service_subnets, settings.external_cloud_provider)
+        digest = _digest(config, session.hostname, settings.service_subnets, settings.external_cloud_provider)
         proto = wire.message((1, image), *((2, argument) for argument in arguments), digest)
         yield Item("kubelet", proto, json.dumps({"image": image, "args": arguments}))
 
 
-def _kubelet_secrets(session: "Session") -> Iterator[Item]:
+def _kubelet_secrets(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         settings = session.settings
         endpoint = "localhost" if settings.kube_prism or settings.is_control_plane else settings.endpoint
@@ -139,42 +136,42 @@ def _kubelet_secrets(session: "Session") -> Iterator[Item]:
         yield Item("kubelet", wire.message(content), "{}")
 
 
-def _nodename(session: "Session") -> Iterator[Item]:
+def _nodename(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
         skipped = not session.settings.registers_node
-        shown = {"nodename": session.hostname, "skipNodeRegistration": skipped}
-        yield Item("nodename", wire.message((1, session.hostname), (3, skipped)), json.dumps(shown))
+        yaml_spec = {"nodename": session.hostname, "skipNodeRegistration": skipped}
+        yield Item("nodename", wire.message((1, session.hostname), (3, skipped)), json.dumps(yaml_spec))
 
 
-def _static_pods(session: "Session") -> Iterator[Item]:
+def _static_pods(session: ResourceContext) -> Iterator[Item]:
     for name, pod in session.static_pods.rendered.items():
         yield _struct(name, "pod", pod.manifest)
     for name, manifest in session.user_pods.rendered.items():
         yield _struct(name, "pod", json.loads(json.dumps(manifest, default=str)))
 
 
-def _static_pod_statuses(session: "Session") -> Iterator[Item]:
+def _static_pod_statuses(session: ResourceContext) -> Iterator[Item]:
     for container in session.containers if session.kubelet.running else ():
         yield _struct(f"kube-system/{container.pod.name}-{session.hostname}", "podStatus", container.pod_status)
 
 
-def _manifests(session: "Session") -> Iterator[Item]:
+def _bootstrap_manifests_config(session: ResourceContext) -> Iterator[Item]:
     if _is_control_plane(session):
         cni = session.settings.cni
         proto = wire.message((1, session.settings.endpoint_url), (11, cni == "flannel"), (21, cni))
         yield Item("manifests", proto, json.dumps({"server": session.settings.endpoint_url, "cniName": cni}))
 
 
-def _listed(session: "Session") -> Iterator[Item]:
+def _manifests(session: ResourceContext) -> Iterator[Item]:
     for name, objects in manifests(session).items():
         spec = specs.ManifestSpec()
-        for each in objects:
-            ParseDict(each, spec.items.add().object)
+        for obj in objects:
+            ParseDict(obj, spec.items.add().object)
         yield Item(name, spec.SerializeToString(), json.dumps(objects))
 
 
-def _control_plane_kind(name: str, items: _Items, *, sensitive: bool = False, since: int = 0) -> Kind:
-    return Kind(f"{name}.kubernetes.talos.dev", "controlplane", (), items, sensitive=sensitive, since=since)
+def _control_plane_kind(name: str, items: _Items, *, sensitive: bool = False, since: int = 0) -> ResourceType:
+    return ResourceType(f"{name}.kubernetes.talos.dev", "controlplane", (), items, sensitive=sensitive, since=since)
 
 
 COMPONENTS = {
@@ -199,23 +196,23 @@ CONFIG_FILES = (
         since=releases.FINAL_CONFIGS,
     ),
 )
-ROOT_SECRETS = Kind("KubernetesRootSecrets.secrets.talos.dev", "secrets", (), _root_secrets, sensitive=True)
-ISSUED_SECRETS = Kind("KubernetesSecrets.secrets.talos.dev", "secrets", (), _issued_secrets, sensitive=True)
-RENDERED_PODS = Kind("StaticPods.kubernetes.talos.dev", "k8s", (), _static_pods)
+ROOT_SECRETS = ResourceType("KubernetesRootSecrets.secrets.talos.dev", "secrets", (), _root_secrets, sensitive=True)
+ISSUED_SECRETS = ResourceType("KubernetesSecrets.secrets.talos.dev", "secrets", (), _issued_secrets, sensitive=True)
+RENDERED_PODS = ResourceType("StaticPods.kubernetes.talos.dev", "k8s", (), _static_pods)
 KUBELET_INPUTS = (
-    Kind("KubeletConfigs.kubernetes.talos.dev", "k8s", (), _kubelet_config, sensitive=True),
-    Kind("KubeletSpecs.kubernetes.talos.dev", "k8s", (), _kubelet_spec, sensitive=True),
-    Kind("KubeletSecrets.secrets.talos.dev", "secrets", (), _kubelet_secrets, sensitive=True),
+    ResourceType("KubeletConfigs.kubernetes.talos.dev", "k8s", (), _kubelet_config, sensitive=True),
+    ResourceType("KubeletSpecs.kubernetes.talos.dev", "k8s", (), _kubelet_spec, sensitive=True),
+    ResourceType("KubeletSecrets.secrets.talos.dev", "secrets", (), _kubelet_secrets, sensitive=True),
 )
-KUBERNETES: tuple[Kind, ...] = (
+KUBERNETES: tuple[ResourceType, ...] = (
     *COMPONENTS.values(),
     *CONFIG_FILES,
     *KUBELET_INPUTS,
     ROOT_SECRETS,
     ISSUED_SECRETS,
     RENDERED_PODS,
-    Kind("Nodenames.kubernetes.talos.dev", "k8s", (), _nodename, columns=(("Nodename", "{.nodename}"),)),
-    Kind("StaticPodStatuses.kubernetes.talos.dev", "k8s", ("podstatus",), _static_pod_statuses),
-    _control_plane_kind("Manifests", _listed),
-    _control_plane_kind("BootstrapManifestsConfigs", _manifests),
+    ResourceType("Nodenames.kubernetes.talos.dev", "k8s", (), _nodename, columns=(("Nodename", "{.nodename}"),)),
+    ResourceType("StaticPodStatuses.kubernetes.talos.dev", "k8s", ("podstatus",), _static_pod_statuses),
+    _control_plane_kind("Manifests", _manifests),
+    _control_plane_kind("BootstrapManifestsConfigs", _bootstrap_manifests_config),
 )

@@ -1,25 +1,21 @@
-"""The few resources of a machine that tools read: its configuration, type, state, and the members of its cluster."""
+"""The machine resources that clients read: configuration, type, status, disks, extensions and cluster members."""
 
 import json
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
-from talos_stacks.simulator.machine import status
-from talos_stacks.simulator.machine.api import wire
-from talos_stacks.simulator.machine.resources.base import Item, Kind
+from talos_stacks.simulator.machine.resources import wire
+from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
 from talos_stacks.simulator.machine.resources.services import SERVICES
-from talos_stacks.simulator.machine.volumes import VOLUME_STATUS
+from talos_stacks.simulator.machine.resources.volumes import VOLUME_STATUS
+from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.schematic import extensions_in
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-
-_KINDS = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
+_MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 
 
-def _machine_config(session: "Session") -> Iterator[Item]:
+def _machine_config(session: ResourceContext) -> Iterator[Item]:
     if session.configured and session.text is not None:
         proto = specs.MachineConfigSpec(yaml_marshalled=session.text.encode()).SerializeToString()
         yield Item("v1alpha1", proto, json.dumps(session.text))
@@ -28,74 +24,73 @@ def _machine_config(session: "Session") -> Iterator[Item]:
         yield Item("persistent", proto, json.dumps(stored))
 
 
-def _machine_type(session: "Session") -> Iterator[Item]:
+def _machine_type(session: ResourceContext) -> Iterator[Item]:
     if session.configured:
-        spec = specs.MachineTypeSpec(machine_type=_KINDS[session.settings.role])
+        spec = specs.MachineTypeSpec(machine_type=_MACHINE_TYPES[session.settings.role])
         yield Item("machine-type", spec.SerializeToString(), session.settings.role)
 
 
-def _machine_status(session: "Session") -> Iterator[Item]:
+def _machine_status(session: ResourceContext) -> Iterator[Item]:
     stage = specs.MachineStage.Value(f"MACHINE_STAGE_{session.stage.upper()}")
     missing = status.unmet(session)
-    told = specs.MachineStatusSpec.Status(ready=not missing)
+    readiness = specs.MachineStatusSpec.Status(ready=not missing)
     for name, reason in missing:
-        told.unmet_conditions.add(name=name, reason=reason)
-    spec = specs.MachineStatusSpec(stage=stage, status=told)
-    shown = {
+        readiness.unmet_conditions.add(name=name, reason=reason)
+    spec = specs.MachineStatusSpec(stage=stage, status=readiness)
+    yaml_spec = {
         "stage": session.stage,
         "status": {
-            "ready": told.ready,
+            "ready": readiness.ready,
             "unmetConditions": [{"name": name, "reason": reason} for name, reason in missing],
         },
     }
-    yield Item("machine", spec.SerializeToString(), json.dumps(shown))
+    yield Item("machine", spec.SerializeToString(), json.dumps(yaml_spec))
 
 
-def _time_status(session: "Session") -> Iterator[Item]:
-    synced = not session.machine.fault("clock-skew")
+def _time_status(session: ResourceContext) -> Iterator[Item]:
+    synced = not session.fault("clock-skew")
     spec = specs.TimeStatusSpec(synced=synced)
     yield Item("node", spec.SerializeToString(), json.dumps({"synced": synced, "epoch": 0, "syncDisabled": False}))
 
 
-def _version(session: "Session") -> Iterator[Item]:
+def _version(session: ResourceContext) -> Iterator[Item]:
     tag = session.entry.version
     yield Item("version", specs.VersionSpec(version=tag).SerializeToString(), json.dumps({"version": tag}))
 
 
-def _members(session: "Session") -> Iterator[Item]:
-    world = session.machine.world
-    for peer in world.peers(session.settings) if session.configured else ():
-        if peer.session:
-            world.discovery.hear(peer.session)
-    for known in world.discovery.members(session.settings.cluster_key) if session.configured else ():
+def _members(session: ResourceContext) -> Iterator[Item]:
+    discovery = session.simulation.discovery
+    for peer in session.peers() if session.configured else ():
+        discovery.refresh(peer)
+    for member in discovery.members(session.settings.cluster_key) if session.configured else ():
         spec = specs.MemberSpec(
-            node_id=known.uuid,
-            addresses=[specs.NetIP(ip=known.address.packed)],
-            hostname=known.hostname,
-            machine_type=_KINDS[known.role],
-            operating_system=f"Talos ({known.version})",
+            node_id=member.uuid,
+            addresses=[specs.NetIP(ip=member.address.packed)],
+            hostname=member.hostname,
+            machine_type=_MACHINE_TYPES[member.role],
+            operating_system=f"Talos ({member.version})",
         )
-        shown: dict[str, object] = {
-            "nodeId": known.uuid,
-            "addresses": [str(known.address)],
-            "hostname": known.hostname,
-            "machineType": known.role,
+        yaml_spec: dict[str, object] = {
+            "nodeId": member.uuid,
+            "addresses": [str(member.address)],
+            "hostname": member.hostname,
+            "machineType": member.role,
             "operatingSystem": spec.operating_system,
         }
-        if known.role == "controlplane":
+        if member.role == "controlplane":
             spec.control_plane.api_server_port = 6443
-            shown["controlPlane"] = {"port": 6443}
-        yield Item(known.hostname, spec.SerializeToString(), json.dumps(shown))
+            yaml_spec["controlPlane"] = {"port": 6443}
+        yield Item(member.hostname, spec.SerializeToString(), json.dumps(yaml_spec))
 
 
-def _disks(session: "Session") -> Iterator[Item]:
-    for disk in session.machine.hardware.disks:
+def _disks(session: ResourceContext) -> Iterator[Item]:
+    for disk in session.hardware.disks:
         pretty = f"{disk.size / 10**9:.0f} GB"
         proto = wire.message(
             *((1, disk.size), (2, 512), (3, 512), (5, disk.model), (6, disk.serial), (8, disk.wwid)),
             *((9, disk.bus_path), (11, disk.type), (12, disk.type == "hdd"), (14, disk.name), (15, pretty)),
         )
-        shown = {
+        yaml_spec = {
             "dev_path": disk.name,
             "size": disk.size,
             "pretty_size": pretty,
@@ -107,11 +102,11 @@ def _disks(session: "Session") -> Iterator[Item]:
             "transport": disk.type,
             "rotational": disk.type == "hdd",
         }
-        yield Item(disk.name.rpartition("/")[2], proto, json.dumps(shown))
+        yield Item(disk.name.rpartition("/")[2], proto, json.dumps(yaml_spec))
 
 
-def _extensions(session: "Session") -> Iterator[Item]:
-    """The layers of the image that runs; the schematic is one of them, in name only."""
+def _extensions(session: ResourceContext) -> Iterator[Item]:
+    """Yield the extensions of the running image. The schematic is listed as a virtual extension."""
     entry = session.entry
     if not entry.schematic:
         return
@@ -125,42 +120,44 @@ def _extensions(session: "Session") -> Iterator[Item]:
 def _extension(number: int, name: str, version: str, image: str, extra: str) -> Item:
     metadata = wire.message((1, name), (2, version), (3, "Image Factory" if extra else ""), (6, extra))
     proto = wire.message((1, f"{number:03d}.{image}"), (2, metadata))
-    shown = {"image": f"{number:03d}.{image}", "metadata": {"name": name, "version": version, "extraInfo": extra}}
-    return Item(str(number), proto, json.dumps(shown))
+    yaml_spec = {"image": f"{number:03d}.{image}", "metadata": {"name": name, "version": version, "extraInfo": extra}}
+    return Item(str(number), proto, json.dumps(yaml_spec))
 
 
-def _booted_entry(session: "Session") -> Iterator[Item]:
+def _booted_entry(session: ResourceContext) -> Iterator[Item]:
     if label := session.entry.label:
         yield Item("bootedentry", wire.message((1, f"{label}.efi")), json.dumps({"bootedEntry": f"{label}.efi"}))
 
 
-def _boot_id(session: "Session") -> Iterator[Item]:
+def _boot_id(session: ResourceContext) -> Iterator[Item]:
     yield Item("boot-id", wire.message((1, session.boot_id)), json.dumps({"bootID": session.boot_id}))
 
 
-_STATUS = (("Stage", "{.stage}"), ("Ready", "{.status.ready}"))
-_EXTENSION = (("Name", "{.metadata.name}"), ("Version", "{.metadata.version}"))
-_DISK = (
+_STATUS_COLUMNS = (("Stage", "{.stage}"), ("Ready", "{.status.ready}"))
+_EXTENSION_COLUMNS = (("Name", "{.metadata.name}"), ("Version", "{.metadata.version}"))
+_DISK_COLUMNS = (
     *(("Size", "{.pretty_size}"), ("Read Only", "{.readonly}"), ("Transport", "{.transport}")),
     *(("Rotational", "{.rotational}"), ("WWID", "{.wwid}"), ("Model", "{.model}"), ("Serial", "{.serial}")),
 )
-_MEMBER = (
+_MEMBER_COLUMNS = (
     *(("Hostname", "{.hostname}"), ("Machine Type", "{.machineType}")),
     *(("OS", "{.operatingSystem}"), ("Addresses", "{.addresses}")),
 )
 
-MACHINE_CONFIGS = Kind("MachineConfigs.config.talos.dev", "config", ("mc",), _machine_config, sensitive=True)
-KINDS: tuple[Kind, ...] = (
+MACHINE_CONFIGS = ResourceType("MachineConfigs.config.talos.dev", "config", ("mc",), _machine_config, sensitive=True)
+RESOURCE_TYPES: tuple[ResourceType, ...] = (
     MACHINE_CONFIGS,
-    Kind("MachineTypes.config.talos.dev", "config", ("mt",), _machine_type, columns=(("Type", "{@}"),)),
-    Kind("MachineStatuses.runtime.talos.dev", "runtime", ("ms",), _machine_status, columns=_STATUS),
-    Kind("ExtensionStatuses.runtime.talos.dev", "runtime", ("extensions",), _extensions, columns=_EXTENSION),
-    Kind("Versions.runtime.talos.dev", "runtime", (), _version, columns=(("Version", "{.version}"),)),
-    Kind("BootedEntries.talos.dev", "runtime", (), _booted_entry),
-    Kind("BootIDs.runtime.talos.dev", "runtime", (), _boot_id, since=14),
-    Kind("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),
-    Kind("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK),
-    Kind("Members.cluster.talos.dev", "cluster", ("member",), _members, columns=_MEMBER),
+    ResourceType("MachineTypes.config.talos.dev", "config", ("mt",), _machine_type, columns=(("Type", "{@}"),)),
+    ResourceType("MachineStatuses.runtime.talos.dev", "runtime", ("ms",), _machine_status, columns=_STATUS_COLUMNS),
+    ResourceType(
+        "ExtensionStatuses.runtime.talos.dev", "runtime", ("extensions",), _extensions, columns=_EXTENSION_COLUMNS
+    ),
+    ResourceType("Versions.runtime.talos.dev", "runtime", (), _version, columns=(("Version", "{.version}"),)),
+    ResourceType("BootedEntries.talos.dev", "runtime", (), _booted_entry),
+    ResourceType("BootIDs.runtime.talos.dev", "runtime", (), _boot_id, since=14),
+    ResourceType("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),
+    ResourceType("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK_COLUMNS),
+    ResourceType("Members.cluster.talos.dev", "cluster", ("member",), _members, columns=_MEMBER_COLUMNS),
     VOLUME_STATUS,
     *SERVICES,
     *KUBERNETES,

@@ -1,35 +1,35 @@
-"""How Talos joins an etcd cluster that is there, whoever made it."""
+"""Join an existing etcd cluster as Talos does, whether Talos or kubeadm created it."""
 
 from collections.abc import Callable
 
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
 
-_KNOWN = "Peer URLs already exists"
+_URL_EXISTS = "Peer URLs already exists"
 
 
-async def join(gateway: Gateway, name: str, url: str, removed: Callable[[int], None]) -> int:
-    """Become a learner at ``url``; returns its id, or raises EtcdError: there is room for one learner at a time.
+async def join(client: Gateway, name: str, url: str, on_removed: Callable[[int], None]) -> int:
+    """Add a learner at ``url`` and return its ID. Raises EtcdError, for example if there already is a learner.
 
-    A member of the same name makes way first, also one that lives; ``removed`` is told its id.
+    A member with the same name is removed first, even a healthy one, and its ID is passed to ``on_removed``.
     """
-    for member in await gateway.members():
+    for member in await client.members():
         if member.name == name:
-            await gateway.remove(member.id)
-            removed(member.id)
+            await client.remove(member.id)
+            on_removed(member.id)
     try:
-        return await gateway.add_learner(url)
+        return await client.add_learner(url)
     except EtcdError as error:
-        if _KNOWN not in str(error):
+        if _URL_EXISTS not in str(error):
             raise
-        for member in await gateway.members():  # an attempt whose answer was lost; anybody else's member stays
+        for member in await client.members():  # an earlier response may have been lost; never adopt another member
             if member.is_learner and not member.name and member.peer_urls == (url,):
                 return member.id
         raise
 
 
-async def initial_cluster(gateway: Gateway, name: str, learner: int) -> dict[str, str]:
-    """Return what etcd is told when it starts as that learner."""
-    members = await gateway.members()
+async def initial_cluster(client: Gateway, name: str, learner: int) -> dict[str, str]:
+    """Return the initial cluster arguments with which etcd starts as that learner."""
+    members = await client.members()
     names = {member.id: member.name for member in members} | {learner: name}
     urls = [f"{names[member.id]}={url}" for member in members for url in member.peer_urls]
     return {"initial-cluster": ",".join(urls), "initial-cluster-state": "existing"}

@@ -1,19 +1,19 @@
-"""One machine's place in an etcd cluster, as the journal tells it; the same for Talos and for kubeadm."""
+"""Record the etcd membership of a Talos or kubeadm machine in the journal."""
 
 from typing import Protocol
 
+from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
 from talos_stacks.simulator.machine.pki import Authority
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError, Gateway
 
 
 class Host(Protocol):
-    """The machine: ``member`` is the id that its data has, 0 without any."""
+    """The machine that runs the member. ``member`` is the ID in its etcd data, or 0 without data."""
 
     member: int
 
     @property
     def name(self) -> str:
-        """What people call it."""
+        """The machine's name in the lab."""
         ...
 
     def record(self, event: str, **fields: object) -> None:
@@ -21,47 +21,47 @@ class Host(Protocol):
         ...
 
 
-class Membership:
-    """Owns what was last said of this member. ``members`` are the machines' names by member id, of a whole world."""
+class MembershipRecorder:
+    """Records each change of a member's state once. ``members`` maps member IDs to machine names for the whole lab."""
 
     def __init__(self, host: Host, members: dict[int, str], authority: Authority) -> None:
-        """Begin with a member that is down; the members of a cluster have certificates of one ``authority``."""
+        """The member starts as down. ``authority`` is the etcd CA, which identifies the cluster."""
         self._host, self._members = host, members
         self.cluster = f"etcd-{authority.fingerprint[:16]}"
         self._up = self._healthy = False
 
-    def is_member(self, member: int) -> None:
-        """It has this id."""
+    def set_member_id(self, member: int) -> None:
+        """Store the member's ID."""
         self._host.member = member
         self._members[member] = self._host.name
 
-    def up(self) -> None:
-        """It runs."""
+    def record_up(self) -> None:
+        """Record that the member is running."""
         if not self._up:
             self._up = True
             self._host.record("etcd-up", cluster=self.cluster)
 
-    def down(self, why: str) -> None:
-        """It runs no more."""
+    def record_down(self, reason: str) -> None:
+        """Record that the member has stopped."""
         if self._up:
-            self._host.record("etcd-down", cluster=self.cluster, why=why)
+            self._host.record("etcd-down", cluster=self.cluster, why=reason)
         self._up = self._healthy = False
 
-    def left(self, member: int) -> None:
-        """A member, this one or another, was taken out of the cluster; whoever sees it first tells."""
+    def record_left(self, member: int) -> None:
+        """Record that this or another member was removed. Only the first machine to notice records it."""
         if member in self._members:
             name = self._members.pop(member)
             self._host.record("etcd-left", cluster=self.cluster, member=name, id=f"{member:016x}")
 
-    async def check(self, gateway: Gateway) -> bool:
-        """Whether a majority answers this member; what it answers first is on the journal."""
+    async def check_health(self, client: Gateway) -> bool:
+        """Return whether the member has quorum, and record the cluster ID and revision when it becomes healthy."""
         try:
-            header = await gateway.header()
+            header = await client.header()
         except EtcdError:
             self._healthy = False
             return False
         if not self._healthy:
             self._healthy = True
-            seen = {"id": f"{int(header['cluster_id']):016x}", "revision": int(header["revision"])}
-            self._host.record("etcd-healthy", cluster=self.cluster, **seen)
+            fields = {"id": f"{int(header['cluster_id']):016x}", "revision": int(header["revision"])}
+            self._host.record("etcd-healthy", cluster=self.cluster, **fields)
         return True

@@ -1,4 +1,4 @@
-"""The real etcd as a child process: its certificates, its arguments, its end."""
+"""The real etcd as a child process, with its certificates and arguments."""
 
 import asyncio
 import shutil
@@ -7,48 +7,47 @@ from pathlib import Path
 
 from talos_stacks.clients.talos.address_map import written
 from talos_stacks.machinery.pki import CLIENT, SERVER
-from talos_stacks.simulator.machine.child import Child
+from talos_stacks.simulator.machine.child import ChildProcess
+from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, PEER_PORT
 from talos_stacks.simulator.machine.pki import Authority, Pair
-from talos_stacks.simulator.machine.services.etcd_client import CLIENT_PORT, PEER_PORT
 
 
 def peer_url(address: str) -> str:
-    """Where other members reach this one."""
+    """Return the peer URL of the member at an address."""
     return f"https://{written(address, PEER_PORT)}"
 
 
 def client_url(address: str) -> str:
-    """Where clients reach this member."""
+    """Return the client URL of the member at an address."""
     return f"https://{written(address, CLIENT_PORT)}"
 
 
 class EtcdProcess:
-    """One etcd child. Owns its data directory (survives reboots) and its PKI directory (gone when it stops)."""
+    """One etcd process. Its data directory survives reboots, and its PKI directory is deleted when it stops."""
 
     def __init__(self, program: Path, directory: Path) -> None:
-        """Remember where; nothing is made yet."""
-        self._child = Child(program, directory / "etcd.log")
+        self._child = ChildProcess(program, directory / "etcd.log")
         self.data = directory / "etcd"
         self.pki = directory / "etcd-pki"
 
     @property
     def has_data(self) -> bool:
-        """Whether a member was made here before."""
+        """Whether the data directory holds a member."""
         return self.data.is_dir() and any(self.data.iterdir())
 
     @property
     def alive(self) -> bool:
-        """Whether the child runs."""
+        """Whether the process is running."""
         return self._child.alive
 
     def wipe(self) -> None:
-        """Lose the data directory."""
+        """Delete the data directory."""
         shutil.rmtree(self.data, ignore_errors=True)
 
     def write_certificates(self, authority: Authority, name: str, address: str) -> Pair:
-        """Write the certificates Talos makes for etcd; returns the one of its own client.
+        """Write the certificates that Talos issues for etcd, and return the client certificate.
 
-        The certificate shown to other members has no address in it: on a loopback every caller may have any of them.
+        The peer client certificate has no IP SAN, because on loopback a connection can come from any of the addresses.
         """
         shutil.rmtree(self.pki, ignore_errors=True)
         self.pki.mkdir(parents=True, mode=0o700)
@@ -64,14 +63,14 @@ class EtcdProcess:
             (self.pki / file).write_bytes(data)
         return client
 
-    async def restore(self, program: Path, snapshot: Path, name: str, address: str, *, unchecked: bool) -> str:
-        """Make the data directory of a new cluster from a snapshot; returns why not, empty when it is there.
+    async def restore(self, program: Path, snapshot: Path, name: str, address: str, *, skip_hash_check: bool) -> str:
+        """Restore a snapshot into the data directory of a new cluster. Return the error, or an empty string.
 
-        ``unchecked`` takes a file without the hash at its end: a database that was copied.
+        ``skip_hash_check`` accepts a file without the trailing hash, such as a copied database.
         """
         self.wipe()
         options = {"name": name, "data-dir": str(self.data), "initial-advertise-peer-urls": peer_url(address)}
-        options |= {"initial-cluster": f"{name}={peer_url(address)}", "skip-hash-check": str(unchecked).lower()}
+        options |= {"initial-cluster": f"{name}={peer_url(address)}", "skip-hash-check": str(skip_hash_check).lower()}
         process = await asyncio.create_subprocess_exec(
             *(str(program), "snapshot", "restore", str(snapshot)),
             *(f"--{key}={value}" for key, value in options.items()),
@@ -79,14 +78,14 @@ class EtcdProcess:
             stdout=asyncio.subprocess.DEVNULL,
             stderr=asyncio.subprocess.PIPE,
         )
-        _, said = await process.communicate()
+        _, stderr = await process.communicate()
         if process.returncode == 0:
             return ""
         self.wipe()
-        return (said.decode(errors="replace").strip().splitlines() or ["etcdutl failed"])[-1]
+        return (stderr.decode(errors="replace").strip().splitlines() or ["etcdutl failed"])[-1]
 
     async def start(self, name: str, address: str, initial: Mapping[str, str]) -> None:
-        """Start the child; ``initial`` are its arguments for a new or joined cluster, empty with data."""
+        """Start etcd. ``initial`` has the arguments for a new or joined cluster, and is empty if there is data."""
         self.data.mkdir(parents=True, mode=0o700, exist_ok=True)
         options = {
             "name": name,
@@ -105,26 +104,26 @@ class EtcdProcess:
             "peer-client-cert-file": str(self.pki / "client.crt"),
             "peer-client-key-file": str(self.pki / "client.key"),
             "peer-trusted-ca-file": str(self.pki / "ca.crt"),
-            "unsafe-no-fsync": "true",  # a laptop's disk is slow, and the data need not outlive the laptop's crash
+            "unsafe-no-fsync": "true",  # a laptop's disk is slow, and the data need not survive a crash of the host
             "log-level": "warn",
             **initial,
         }
         await self._child.start(options.items())
 
-    async def stall(self, share: Callable[[], float]) -> None:
-        """Let the child stand still for this part of every second, until cancelled."""
-        await self._child.stall(share)
+    async def stall(self, fraction: Callable[[], float]) -> None:
+        """Pause the process for a fraction of every second, until canceled."""
+        await self._child.stall(fraction)
 
     async def wait(self) -> int:
-        """Wait for the child to end by itself; returns its exit code."""
+        """Wait for the process to exit, and return its exit code."""
         return await self._child.wait()
 
     async def stop(self) -> None:
-        """End it politely (the leader hands over), rudely after a while; its keys go too."""
+        """Stop gracefully, so that a leader hands over, or kill after a grace period. Then delete the keys."""
         await self._child.stop()
         shutil.rmtree(self.pki, ignore_errors=True)
 
     async def kill(self) -> None:
-        """End it as a lost power supply does."""
+        """Kill the process, as in a power loss, and delete the keys."""
         await self._child.kill()
         shutil.rmtree(self.pki, ignore_errors=True)

@@ -1,87 +1,86 @@
-"""The kubelet of a simulated machine: it joins the cluster when an API server takes it."""
+"""The simulated kubelet for the mini API server, and the Node that a Talos machine registers."""
 
 import contextlib
 import ipaddress
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from talos_stacks.clients.talos.address_map import written
 from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.http import Answer, ask
 from talos_stacks.simulator.machine.pki import client_context, issued_by
+from talos_stacks.simulator.machine.services.endpoints import API_PORT
+from talos_stacks.simulator.machine.settings import Settings
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-    from talos_stacks.simulator.machine.settings import Settings
-
-API_PORT = 6443
-_TRIES = 50
-"""How many kubelets of a world try again in a real second, at most: hundreds would leave it no time for the cluster."""
+_RETRIES_PER_SECOND = 50
+"""The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""
 
 
 class Kubelet:
-    """Registers its Node once per boot. Owns whether the kubelet runs and whether it joined."""
+    """Registers its Node once per boot."""
 
-    def __init__(self, session: "Session") -> None:
-        """Nothing runs yet."""
+    def __init__(self, session: BootContext) -> None:
         self._session = session
         self.running = False
         self.joined = False
         self.certificate = b""
-        """Its client certificate, which it keeps through restarts while its machine accepts the CA."""
+        """The client certificate. It is kept across restarts as long as the machine accepts its CA."""
 
     async def run(self) -> None:
-        """Start, then try until the cluster takes the node."""
+        """Start, then retry until the Node is registered."""
         session = self._session
-        await session.machine.world.clock.sleep(durations.KUBELET)
+        await session.clock.sleep(durations.KUBELET)
         self.running = True
         if self.certificate and not issued_by(self.certificate, session.settings.accepted_kubernetes_cas):
             self.certificate = b""
         if session.settings.registers_node:
-            server, answer = await self._put_node()
+            server, response = await self._put_node()
             self.joined = True
-            self.certificate = self.certificate or answer.json()["certificate"].encode()
-            session.machine.record("kubelet-joined", via=server)
+            self.certificate = self.certificate or response.json()["certificate"].encode()
+            session.record("kubelet-joined", via=server)
 
-    async def apply_labels(self, before: "Settings") -> None:
+    async def apply_labels(self, before: Settings) -> None:
         """Update the Node if its labels changed, without a restart. Source: Talos's controllers/k8s/node_apply.go."""
         if self.joined and _labels(before.machine) != _labels(self._session.settings.machine):
             await self._put_node()
 
     async def _put_node(self) -> tuple[str, Answer]:
         """Write the Node until an API server accepts it. Return that server and its answer."""
-        session, world = self._session, self._session.machine.world
+        session = self._session
         context = client_context(session.settings.accepted_kubernetes_cas)
         headers = {"Authorization": f"Bearer {session.settings.cluster.get('token', '')}"}
         while True:
             for host, port in servers(session):
                 with contextlib.suppress(OSError, TimeoutError):
                     path = f"/api/v1/nodes/{session.hostname}"
-                    answer = await ask(host, port, context, path, method="PUT", body=node(session), headers=headers)
-                    if answer.status == 200:
-                        return written(host, port), answer
-            await world.clock.sleep(durations.RETRY, at_least=max(0.2, len(world.machines) / _TRIES))
+                    response = await ask(host, port, context, path, method="PUT", body=node(session), headers=headers)
+                    if response.status == 200:
+                        return written(host, port), response
+            await session.clock.sleep(
+                durations.RETRY, at_least=max(0.2, len(session.simulation.machines) / _RETRIES_PER_SECOND)
+            )
 
-    def cut(self) -> None:
-        """It runs no more; whoever started ``run`` has cancelled it."""
+    def kill(self) -> None:
+        """Stop, and keep the client certificate. The caller has canceled ``run``."""
         self.running = self.joined = False
 
     def stop(self) -> None:
-        """It runs no more, and asks for another certificate when it starts again."""
-        self.cut()
+        """Stop, and discard the client certificate so that the next start requests a new one."""
+        self.kill()
         self.certificate = b""
 
 
-def node(session: "Session") -> dict[str, Any]:
+def node(session: BootContext) -> dict[str, Any]:
     """Return the Node that the kubelet of a machine registers."""
     labels = {
         "kubernetes.io/hostname": session.hostname,
         "kubernetes.io/os": "linux",
-        "kubernetes.io/arch": session.machine.hardware.architecture,
+        "kubernetes.io/arch": session.hardware.architecture,
     }
     if session.settings.is_control_plane:
         labels["node-role.kubernetes.io/control-plane"] = ""
-    addresses = [*(("InternalIP", each) for each in node_ips(session)), ("Hostname", session.hostname)]
+    addresses = [*(("InternalIP", ip) for ip in node_ips(session)), ("Hostname", session.hostname)]
     return {
         "apiVersion": "v1",
         "kind": "Node",
@@ -97,47 +96,48 @@ def node(session: "Session") -> dict[str, Any]:
     }
 
 
-def node_ips(session: "Session") -> list[str]:
-    """Return the addresses that Talos chooses for a kubelet: the first of each family, in the order of its subnets.
+def node_ips(session: BootContext) -> list[str]:
+    """Return the node IPs that Talos chooses: the first address of each family, in the order of ``validSubnets``.
 
-    Without subnets the services' families are the order. An exclusion is of what the subnets before it let in.
+    The default order is that of the service CIDRs. An exclusion (``!``) applies only to the subnets before it.
     """
-    given = section(section(session.settings.machine.get("kubelet")).get("nodeIP")).get("validSubnets")
-    own = sorted(map(ipaddress.ip_address, session.addresses), key=lambda each: (each.version, int(each)))
-    found: list[ipaddress.IPv4Address | ipaddress.IPv6Address] = []
-    for subnet in given or ["::/0" if ":" in each else "0.0.0.0/0" for each in session.settings.service_subnets]:
+    valid_subnets = section(section(session.settings.machine.get("kubelet")).get("nodeIP")).get("validSubnets")
+    addresses = sorted(map(ipaddress.ip_address, session.addresses), key=lambda ip: (ip.version, int(ip)))
+    candidates: list[ipaddress.IPv4Address | ipaddress.IPv6Address] = []
+    for subnet in valid_subnets or [
+        "::/0" if ":" in cidr else "0.0.0.0/0" for cidr in session.settings.service_subnets
+    ]:
         network = ipaddress.ip_network(subnet.removeprefix("!"))
         if subnet.startswith("!"):
-            found = [each for each in found if each not in network]
+            candidates = [ip for ip in candidates if ip not in network]
         else:
-            found += [each for each in own if each in network and each not in found]
-    chosen: dict[int, str] = {}
-    for each in found:
-        chosen.setdefault(each.version, str(each))
-    return list(chosen.values())
+            candidates += [ip for ip in addresses if ip in network and ip not in candidates]
+    by_family: dict[int, str] = {}
+    for ip in candidates:
+        by_family.setdefault(ip.version, str(ip))
+    return list(by_family.values())
 
 
-def servers(session: "Session") -> list[tuple[str, int]]:
-    """Return where the kubelet of a machine finds an API server, its own first."""
-    found = [session.settings.endpoint]
+def servers(session: BootContext) -> list[tuple[str, int]]:
+    """Return the API servers that the kubelet tries, the local one first."""
+    candidates = [session.settings.endpoint]
     if session.settings.is_control_plane:
-        found.insert(0, (session.address, API_PORT))
+        candidates.insert(0, (session.address, API_PORT))
     if session.settings.kube_prism and session.settings.discovery:
-        peers = session.machine.world.control_planes(session.settings)
-        found += [(peer.session.address, API_PORT) for peer in peers if peer.session]
-    return [server for server in dict.fromkeys(found) if _is_address(server[0])] or found
+        candidates += [(peer.address, API_PORT) for peer in session.control_planes()]
+    return [server for server in dict.fromkeys(candidates) if _is_address(server[0])] or candidates
 
 
 def _labels(machine: Any) -> dict[str, str]:
     return {str(key): str(value) for key, value in (machine.get("nodeLabels") or {}).items()}
 
 
-def _taints(session: "Session") -> list[dict[str, str]]:
+def _taints(session: BootContext) -> list[dict[str, str]]:
     settings = session.settings
-    given = section(section(settings.machine.get("kubelet")).get("extraConfig")).get("registerWithTaints") or []
+    configured = section(section(settings.machine.get("kubelet")).get("extraConfig")).get("registerWithTaints") or []
     if not settings.is_control_plane or settings.cluster.get("allowSchedulingOnControlPlanes", False):
-        return [*given]
-    return [*given, {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]
+        return [*configured]
+    return [*configured, {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]
 
 
 def _is_address(host: str) -> bool:

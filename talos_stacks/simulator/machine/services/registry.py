@@ -2,62 +2,83 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.views import EtcdView
 from talos_stacks.simulator.schematic import extensions_in
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-    from talos_stacks.simulator.machine.services.etcd import Etcd
-
-_CONFIGURED = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
+_NEEDS_CONFIG = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
 """Extensions whose service, of the same name, does not start without an ExtensionServiceConfig."""
+
+
+class KubeletServiceView(Protocol):
+    """The kubelet service: the Unix time of its last start, and the reason why it keeps exiting, if it does."""
+
+    started: float
+    error: str
+
+
+class ServiceContext(BootContext, Protocol):
+    """The state of a boot session that the service list and the machine status are computed from."""
+
+    stage: str
+    cri: bool
+    """Whether the container runtime is up."""
+
+    @property
+    def schematic(self) -> str:
+        """The schematic of the running image as YAML, or an empty string."""
+
+    @property
+    def kubelet_service(self) -> KubeletServiceView:
+        """The kubelet service."""
 
 
 @dataclass(frozen=True)
 class Service:
-    """One service; ``healthy`` is None where Talos knows no health check."""
+    """One service. ``healthy`` is None if its health is unknown."""
 
     id: str
     state: str = "Running"
     healthy: bool | None = True
     message: str = ""
     started: float = 0.0
-    """When it was last started, as Unix time, if that was not with the boot."""
+    """The Unix time of the last start, or 0 if the service started with the boot."""
 
-    def message_of(self, since: float) -> ServiceInfo:
-        """As the machine API has it; it has been like this since then, Unix time."""
+    def to_message(self, since: float) -> ServiceInfo:
+        """Return the service as a Talos API message. ``since`` is the Unix time of the boot."""
         changed = Timestamp()
         changed.FromNanoseconds(int((self.started or since) * 1e9))
         health = ServiceHealth(unknown=self.healthy is None, healthy=bool(self.healthy), last_change=changed)
-        said = self.message or ("Health check successful" if self.healthy else f"Started task {self.id}")
+        event_message = self.message or ("Health check successful" if self.healthy else f"Started task {self.id}")
         if self.healthy is False and self.state == "Running":
-            health.last_message, said = self.message, f"Health check failed: {self.message}"
-        elif self.healthy is False:  # only the event says why: recording controlplane-etcd-just-killed
+            health.last_message, event_message = self.message, f"Health check failed: {self.message}"
+        elif self.healthy is False:  # only the event has the reason: recording controlplane-etcd-just-killed
             health.last_message = "service not running"
         start = ServiceEvent(msg="Starting service", state="Starting", ts=changed)
-        events = ServiceEvents(events=[start, ServiceEvent(msg=said, state=self.state, ts=changed)])
+        events = ServiceEvents(events=[start, ServiceEvent(msg=event_message, state=self.state, ts=changed)])
         return ServiceInfo(id=self.id, state=self.state, events=events, health=health)
 
 
-def services(session: "Session") -> tuple[Service, ...]:
-    """Every service there is at this moment, by name."""
+def services(session: ServiceContext) -> tuple[Service, ...]:
+    """Return the current services, sorted by name."""
     return tuple(sorted(_services(session), key=lambda service: service.id))
 
 
-def waiting_extensions(session: "Session") -> list[str]:
-    """The extensions of the image that runs whose services wait for their configuration."""
-    names = {name.rpartition("/")[2] for name in extensions_in(session.schematic)} & _CONFIGURED
+def waiting_extensions(session: ServiceContext) -> list[str]:
+    """Return the extensions of the running image whose services are waiting for their configuration."""
+    names = {name.rpartition("/")[2] for name in extensions_in(session.schematic)} & _NEEDS_CONFIG
     return sorted(names - {document.get("name") for document in session.settings.kind("ExtensionServiceConfig")})
 
 
-def _services(session: "Session") -> Iterator[Service]:
+def _services(session: ServiceContext) -> Iterator[Service]:
     yield from (Service("containerd"), Service("machined"), Service("udevd"), Service("syslogd"))
     yield from (Service("apid"), Service("auditd"), Service("dashboard", healthy=None))
-    if not (session.running or session.cri):  # they run on while a reboot stops the pods: recording timeline-reboot
+    if not (session.running or session.cri):  # they keep running while a reboot stops pods: recording timeline-reboot
         return
     for name in waiting_extensions(session):
         yield Service(f"ext-{name}", "Waiting", None, "Waiting for extension service config")
@@ -71,14 +92,14 @@ def _services(session: "Session") -> Iterator[Service]:
         yield _etcd(session.etcd)
 
 
-def _etcd(etcd: "Etcd") -> Service:
+def _etcd(etcd: EtcdView) -> Service:
     """Health is unknown from the start of the service until its first check."""
     was_checked = etcd.state == "Running" and not etcd.message.startswith("Started task")
     has_crashed = "going to restart" in etcd.message
     return Service("etcd", etcd.state, etcd.healthy if was_checked or has_crashed else None, etcd.message)
 
 
-def _kubelet(session: "Session") -> Service:
+def _kubelet(session: ServiceContext) -> Service:
     started = session.kubelet_service.started
     if session.kubelet.running:
         return Service("kubelet", started=started)

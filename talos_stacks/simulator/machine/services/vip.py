@@ -1,30 +1,25 @@
-"""The shared address of the control planes: the one that holds a leased key in etcd serves it.
+"""The VIP election: the control plane node that holds a leased key in etcd serves the VIP.
 
-The holder keeps it while its API server is down, and steps down when its kubelet stops (Talos v1.13.9
+The holder keeps the VIP while its API server is down, and steps down when its kubelet stops (Talos v1.13.9
 controllers/network/operator/vip.go).
 """
 
 import asyncio
 import contextlib
-from typing import TYPE_CHECKING
 
-from talos_stacks.simulator.machine.services.etcd_client import EtcdError
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.etcd_client import EtcdError
+from talos_stacks.simulator.machine.views import ApiServerView
 
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-    from talos_stacks.simulator.machine.kubernetes.control_plane import ControlPlane
-    from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
-
-_LEASE = 10  # real seconds, as etcd keeps real time; Talos's own is longer
-_BEAT = 0.5
-_QUEUE = 3  # beats
+_LEASE = 10  # real seconds, because etcd runs in real time; Talos uses a longer lease
+_ROUND_INTERVAL = 0.5
+_STEP_DOWN_ROUNDS = 3  # rounds that a node sits out after it steps down
 
 
-class SharedAddress:
-    """One control plane's part in the election for one address. Owns whether the address is held here."""
+class VipElection:
+    """One control plane node's part in the election for one VIP. ``held`` is whether this node serves it."""
 
-    def __init__(self, session: "Session", ip: str, kubeapi: "KubeApi | ControlPlane") -> None:
-        """Take part once ``run`` is started."""
+    def __init__(self, session: BootContext, ip: str, kubeapi: ApiServerView) -> None:
         self.ip = ip
         self.held = False
         self._session = session
@@ -32,24 +27,24 @@ class SharedAddress:
         self._key = f"talos:v1:vip:election:{ip}"
         self._lease = ""
         self._stopped = False
-        self._yields = 0  # beats for which it leaves the address to others
+        self._rounds_to_skip = 0  # remaining rounds in which this node does not campaign
 
     async def run(self) -> None:
-        """Campaign, hold, lose, again; until stopped or cancelled."""
+        """Campaign for the VIP and renew its lease, until stopped or canceled."""
         while not self._stopped:
             try:
-                await self._beat()
+                await self._run_round()
             except EtcdError:
                 self.drop()
                 self._lease = ""
-            await asyncio.sleep(_BEAT)
+            await asyncio.sleep(_ROUND_INTERVAL)
 
     async def resign(self) -> None:
-        """Give the address up so that another control plane has it at once."""
+        """Leave the election and revoke the lease, so that another node takes the VIP immediately."""
         self.stop()
-        await self._give_up()
+        await self._revoke_lease()
 
-    async def _give_up(self) -> None:
+    async def _revoke_lease(self) -> None:
         self.drop()
         lease, self._lease = self._lease, ""
         if lease and self._session.etcd:
@@ -57,42 +52,42 @@ class SharedAddress:
                 await self._session.etcd.cluster().call("/v3/lease/revoke", {"ID": lease})
 
     def step_down(self) -> None:
-        """Give the address up, and campaign again behind the other control planes."""
+        """Release the VIP, and campaign again after the other nodes have had their chance."""
         if self.held:
-            self._yields = _QUEUE
+            self._rounds_to_skip = _STEP_DOWN_ROUNDS
             self.drop()
-            self._session.spawn(self._give_up())
+            self._session.spawn(self._revoke_lease())
 
     def stop(self) -> None:
-        """Take no further part."""
+        """Stop campaigning."""
         self._stopped = True
 
     def drop(self) -> None:
-        """Stop serving the address here."""
+        """Stop serving the VIP on this node."""
         if self.held:
             self.held = False
             self._kubeapi.release(self.ip)
-            self._session.machine.record("vip-released", ip=self.ip)
+            self._session.record("vip-released", ip=self.ip)
 
-    async def _beat(self) -> None:
+    async def _run_round(self) -> None:
         etcd = self._session.etcd
         if etcd is None or not etcd.healthy:
             return self.drop()
-        self._yields = max(self._yields - 1, 0)
-        if not self.held and (self._yields or not self._kubeapi.running):
-            return await self._give_up()
-        gateway = etcd.local()
+        self._rounds_to_skip = max(self._rounds_to_skip - 1, 0)
+        if not self.held and (self._rounds_to_skip or not self._kubeapi.running):
+            return await self._revoke_lease()
+        client = etcd.local()
         if self.held:
-            alive = (await gateway.call("/v3/lease/keepalive", {"ID": self._lease})).get("result", {})
+            alive = (await client.call("/v3/lease/keepalive", {"ID": self._lease})).get("result", {})
             return None if int(alive.get("TTL", 0)) > 0 else self.drop()
-        own, holder = self._session.machine.hardware.uuid, await gateway.get(self._key)
-        if holder == own.encode():
-            await gateway.delete(self._key)  # of a boot whose power was cut: nobody keeps its lease
+        own_id, holder = self._session.hardware.uuid, await client.get(self._key)
+        if holder == own_id.encode():
+            await client.delete(self._key)  # left by a boot that lost power, so nothing renews its lease
         elif holder:
             return None
-        self._lease = str((await gateway.call("/v3/lease/grant", {"TTL": str(_LEASE)}))["ID"])
-        holds = await gateway.claim(self._key, own, self._lease) == own
+        self._lease = str((await client.call("/v3/lease/grant", {"TTL": str(_LEASE)}))["ID"])
+        holds = await client.claim(self._key, own_id, self._lease) == own_id
         if holds and not self._stopped and await self._kubeapi.hold(self.ip):
             self.held = True
-            self._session.machine.record("vip-taken", ip=self.ip)
+            self._session.record("vip-taken", ip=self.ip)
         return None

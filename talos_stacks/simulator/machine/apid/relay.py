@@ -1,4 +1,4 @@
-"""Relaying a call to other machines, as apid does for the metadata ``node`` and ``nodes``."""
+"""Proxy calls to other nodes, as apid does for the ``node`` and ``nodes`` metadata."""
 
 import asyncio
 import ipaddress
@@ -15,20 +15,20 @@ from multidict import MultiDict
 
 from talos_stacks.clients.talos.address_map import written
 from talos_stacks.clients.talos.connection import NoDetails
-from talos_stacks.simulator.machine.api.listener import API_PORT
-from talos_stacks.simulator.machine.api.roles import ROLE_METADATA
+from talos_stacks.simulator.machine.apid.listener import API_PORT
+from talos_stacks.simulator.machine.apid.roles import ROLE_METADATA
 
-_OWN = ("node", "nodes", "proxyfrom", ROLE_METADATA)
-_MANY = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")
-_TIMEOUT = 30.0  # real seconds for the other machine to answer a call that is no stream
+_PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
+_ONE_TO_MANY_SERVICES = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")
+_TIMEOUT = 30.0  # real seconds for the target to respond to a unary call
 
 
 def targets(method: str, metadata: MultiDict[Any]) -> tuple[str, ...] | None:
-    """The machines a call is for: one (``node``), several (``nodes``), or None for the one that was called."""
+    """Return the targets of a call from ``node`` or ``nodes``, or None if the call is for this machine."""
     if "proxyfrom" in metadata:
         return None
     if nodes := [str(node) for node in metadata.getall("nodes", [])]:
-        if method.split("/")[1] not in _MANY:
+        if method.split("/")[1] not in _ONE_TO_MANY_SERVICES:
             raise GRPCError(Status.INVALID_ARGUMENT, f"one-2-many proxying is not supported for method {method}")
         return tuple(nodes)
     single = [str(node) for node in metadata.getall("node", [])]
@@ -37,11 +37,11 @@ def targets(method: str, metadata: MultiDict[Any]) -> tuple[str, ...] | None:
     return tuple(single) or None
 
 
-class Relay:
-    """Calls other machines with this machine's own client certificate, on behalf of somebody's roles."""
+class Proxy:
+    """Calls other nodes with this machine's client certificate, impersonating the caller's roles."""
 
     def __init__(self, context: ssl.SSLContext, address: str) -> None:
-        """``address`` is this machine's own, for the other one to see where a call came from."""
+        """``address`` is this machine's address, which the target receives as ``proxyfrom``."""
         self._context = context
         self._address = address
 
@@ -54,21 +54,26 @@ class Relay:
         metadata: MultiDict[Any],
         roles: Iterable[str],
     ) -> AsyncIterator[Message]:
-        """Ask ``target`` and pass its answers on; raises GRPCError with its status, or Unavailable."""
+        """Call ``target`` and yield its responses. Raises GRPCError with the target's status, or UNAVAILABLE."""
         if not target or (":" in target and not _is_ipv6(target)):
             raise GRPCError(Status.INTERNAL, f"invalid target {target!r}")
-        passed = MultiDict((key, value) for key, value in metadata.items() if key not in _OWN)
-        passed.extend((ROLE_METADATA, role) for role in sorted(roles))
-        passed.add("proxyfrom", self._address)
+        outgoing = MultiDict((key, value) for key, value in metadata.items() if key not in _PROXY_METADATA)
+        outgoing.extend((ROLE_METADATA, role) for role in sorted(roles))
+        outgoing.add("proxyfrom", self._address)
         channel = Channel(target, API_PORT, ssl=self._context, status_details_codec=NoDetails())
         try:
             timeout = None if handler.cardinality.server_streaming else _TIMEOUT
             async with channel.request(
-                method, handler.cardinality, handler.request_type, handler.reply_type, timeout=timeout, metadata=passed
+                method,
+                handler.cardinality,
+                handler.request_type,
+                handler.reply_type,
+                timeout=timeout,
+                metadata=outgoing,
             ) as stream:
                 await stream.send_message(request, end=True)
-                async for answer in stream:
-                    yield answer
+                async for response in stream:
+                    yield response
         except (OSError, StreamTerminatedError, TimeoutError) as error:
             reason = f"connection error: {written(target, API_PORT)} does not answer ({type(error).__name__})"
             raise GRPCError(Status.UNAVAILABLE, reason) from error
@@ -84,45 +89,45 @@ class Relay:
         metadata: MultiDict[Any],
         roles: Iterable[str],
     ) -> Any:
-        """Ask several machines one question; each answer says whose it is, a failure too."""
+        """Make a unary call to several nodes and merge the responses. Each message or error names its node."""
 
-        async def one(target: str) -> Any:
+        async def call_one(target: str) -> Any:
             try:
-                async for answer in self.forward(target, method, handler, request, metadata, roles):
-                    return answer
+                async for response in self.forward(target, method, handler, request, metadata, roles):
+                    return response
                 raise GRPCError(Status.UNKNOWN, "no answer")
             except GRPCError as error:
-                return _failure(handler.reply_type(), error)
+                return _error_response(handler.reply_type(), error)
 
-        together = handler.reply_type()
-        for target, answer in zip(nodes, await asyncio.gather(*map(one, nodes)), strict=True):
-            for message in answer.messages:
+        merged = handler.reply_type()
+        for target, response in zip(nodes, await asyncio.gather(*map(call_one, nodes)), strict=True):
+            for message in response.messages:
                 message.metadata.hostname = target
-            together.MergeFrom(answer)
-        return together
+            merged.MergeFrom(response)
+        return merged
 
 
 def mark(message: Message, target: str) -> Message:
-    """Say in one answer of a stream whose it is, where its type has a place for that."""
+    """Set the node on a streamed response, if its type has a metadata field."""
     if "metadata" in message.DESCRIPTOR.fields_by_name:
         message.metadata.hostname = target  # type: ignore[attr-defined]
     return message
 
 
 def failed(reply: Message, target: str, error: GRPCError) -> Message:
-    """One answer of a stream that says that a machine failed."""
+    """Return a streamed response that reports a node's error. Raises the error if the type has no metadata field."""
     if "metadata" not in reply.DESCRIPTOR.fields_by_name:
         raise error
-    _fill(reply.metadata, error)  # type: ignore[attr-defined]
+    _set_error(reply.metadata, error)  # type: ignore[attr-defined]
     return mark(reply, target)
 
 
-def _failure(reply: Any, error: GRPCError) -> Any:
-    _fill(reply.messages.add().metadata, error)
+def _error_response(reply: Any, error: GRPCError) -> Any:
+    _set_error(reply.messages.add().metadata, error)
     return reply
 
 
-def _fill(metadata: Any, error: GRPCError) -> None:
+def _set_error(metadata: Any, error: GRPCError) -> None:
     metadata.error = f"rpc error: code = {error.status.name.title().replace('_', '')} desc = {error.message}"
     metadata.status.code = error.status.value
     metadata.status.message = error.message or ""

@@ -5,22 +5,19 @@ Source: Talos v1.14.0-rc.1, controllers/block/internal/volumes/volumeconfig/syst
 
 import json
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from talos_stacks.simulator.machine import releases
-from talos_stacks.simulator.machine.resources.base import Item, Kind
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.resources.base import Item, ResourceType
 
 _PARTITIONS = ("META", "STATE", "EPHEMERAL")
 _PROMOTABLE = ("ETCD", "CRI", "KUBELET", "LOG")
 _FIRST_PARTITION = 2  # after the boot partition
 
 
-def locations(session: "Session") -> dict[str, str]:
-    """Return the block device of each system volume by its label; a directory has an empty one."""
+def locations(session: BootContext) -> dict[str, str]:
+    """Return the block device of each system volume by label. A volume that is a directory has an empty one."""
     if releases.minor(session.entry.version) < releases.VOLUMES:
         labels, promoted = [*_PARTITIONS, "ETCD"], set()
     else:
@@ -34,13 +31,13 @@ def locations(session: "Session") -> dict[str, str]:
     }
 
 
-def _volume_statuses(session: "Session") -> Iterator[Item]:
+def _volume_statuses(session: BootContext) -> Iterator[Item]:
     for label, location in locations(session).items() if session.machine.disk.installed else ():
-        size = session.machine.hardware.disks[0].size if label == "EPHEMERAL" else 0  # it takes nearly all of the disk
+        size = session.hardware.disks[0].size if label == "EPHEMERAL" else 0  # it takes nearly all of the disk
         spec = VolumeStatusSpec(location=location, size=size)
         yield Item(label, spec.SerializeToString(), json.dumps({"location": location, "size": size}))
 
 
-VOLUME_STATUS = Kind(
+VOLUME_STATUS = ResourceType(
     "VolumeStatuses.block.talos.dev", "runtime", (), _volume_statuses, columns=(("Location", "{.location}"),)
 )

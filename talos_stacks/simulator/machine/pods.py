@@ -10,7 +10,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Pod:
-    """A static pod as Talos renders it. ``flags`` are those of the configuration, ``versions`` its annotations."""
+    """A static pod as Talos renders it. ``flags`` are the ``extraArgs``, and ``versions`` are the annotations."""
 
     name: str
     image: str
@@ -43,7 +43,7 @@ class Container:
     def pod_status(self) -> dict[str, Any]:
         """The status of its pod, as the kubelet reports it."""
         since, ready = f"{datetime.fromtimestamp(self.started, UTC):%Y-%m-%dT%H:%M:%SZ}", self.running and self.ready
-        own = {
+        container_status = {
             "name": self.pod.name,
             "image": self.pod.image,
             "imageID": "",
@@ -53,4 +53,9 @@ class Container:
             "state": {"running": {"startedAt": since}} if self.running else {"waiting": {"reason": "CrashLoopBackOff"}},
         }
         conditions = [{"type": "Ready", "status": str(ready)}]
-        return {"phase": "Running", "startTime": since, "conditions": conditions, "containerStatuses": [own]}
+        return {
+            "phase": "Running",
+            "startTime": since,
+            "conditions": conditions,
+            "containerStatuses": [container_status],
+        }

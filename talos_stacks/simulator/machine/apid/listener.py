@@ -1,4 +1,4 @@
-"""The machine API's port: a gRPC server over TLS whose plug can be pulled."""
+"""A gRPC server over TLS whose connections can be aborted, as in a power loss."""
 
 import asyncio
 import contextlib
@@ -20,7 +20,7 @@ API_PORT = 50000
 
 
 class _Methods:
-    """What grpclib wants of a service: its methods."""
+    """Wraps a method table in the interface that grpclib expects of a service."""
 
     def __init__(self, methods: Mapping[str, Handler]) -> None:
         self._methods = methods
@@ -29,23 +29,23 @@ class _Methods:
         return self._methods
 
 
-class _Known(dict[str, Handler]):
-    """Answers for methods that nobody serves: grpclib's own answer to them is none that Go's client understands."""
+class _MethodsWithFallback(dict[str, Handler]):
+    """A method table with a fallback handler. Go's client cannot parse grpclib's own response to an unknown method."""
 
     def get(self, path: str, default: Handler | None = None) -> Handler:  # type: ignore[override]
-        return super().get(path) or Handler(partial(_unknown, path), Cardinality.UNARY_STREAM, Empty, Empty)
+        return super().get(path) or Handler(partial(_unimplemented, path), Cardinality.UNARY_STREAM, Empty, Empty)
 
 
-async def _unknown(path: str, stream: Stream[Empty, Empty]) -> None:
+async def _unimplemented(path: str, stream: Stream[Empty, Empty]) -> None:
     raise GRPCError(Status.UNIMPLEMENTED, f"method {path.rpartition('/')[2]} is not simulated")
 
 
 class _Server(Server):
-    """grpclib's server, but it remembers its connections: a machine that loses power cuts them."""
+    """A grpclib server that tracks its connections, so that they can be aborted."""
 
     def __init__(self, methods: Mapping[str, Handler]) -> None:
         super().__init__([_Methods(methods)], status_details_codec=NoDetails())
-        self._mapping = _Known(self._mapping)
+        self._mapping = _MethodsWithFallback(self._mapping)
         self.protocols: WeakSet[H2Protocol] = WeakSet()
 
     def _protocol_factory(self) -> H2Protocol:
@@ -55,24 +55,23 @@ class _Server(Server):
 
 
 class Listener:
-    """Listens on a machine's addresses while it is open. Owns the sockets and every connection."""
+    """Listens on a machine's addresses, and owns the sockets and connections."""
 
     def __init__(self, addresses: Sequence[str], context: ssl.SSLContext, methods: Mapping[str, Handler]) -> None:
-        """Remember what to serve; ``open`` starts."""
         self.addresses = addresses
         self.context = context
         self._methods = methods
         self._server: _Server | None = None
 
     async def open(self) -> None:
-        """Start listening; raises OSError when an address is not here or taken."""
+        """Start listening. Raises OSError if an address is not local or is in use."""
         server = _Server(self._methods)
-        addresses: Any = self.addresses  # asyncio takes several, and grpclib passes them on
+        addresses: Any = self.addresses  # asyncio accepts several hosts, and grpclib passes them through
         starting = asyncio.ensure_future(server.start(addresses, API_PORT, ssl=self.context))
         try:
             await asyncio.shield(starting)
         except asyncio.CancelledError:
-            # A start that is cancelled itself may leave a port open that nobody can close any more.
+            # Canceling the start itself could leave a port open with no handle to close it.
             with contextlib.suppress(OSError):
                 await starting
                 server.close()
@@ -80,21 +79,21 @@ class Listener:
         self._server = server
 
     def close(self) -> None:
-        """Stop listening and cut every connection."""
+        """Stop listening and abort every connection."""
         server, self._server = self._server, None
         if server:
             server.close()
             for protocol in list(server.protocols):
                 connection = getattr(protocol, "connection", None)
                 if connection is not None:
-                    # A connection that is over has none, and is only not forgotten yet.
+                    # A closed connection that has not been garbage-collected yet has no transport.
                     if transport := getattr(connection, "_transport", None):
                         transport.abort()
                 else:
-                    protocol.connection_made = partial(_cut, protocol)  # type: ignore[method-assign]
+                    protocol.connection_made = partial(_abort_after_handshake, protocol)  # type: ignore[method-assign]
 
 
-def _cut(protocol: H2Protocol, transport: asyncio.BaseTransport) -> None:
-    """Cut a connection that was still shaking hands when the others were cut, as soon as that is over."""
+def _abort_after_handshake(protocol: H2Protocol, transport: asyncio.BaseTransport) -> None:
+    """Abort a connection that was still in its TLS handshake when the listener closed."""
     type(protocol).connection_made(protocol, transport)
     cast(asyncio.WriteTransport, transport).abort()

@@ -1,21 +1,30 @@
 """Run the static pods of a control plane whose components are simulated."""
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.flags import flag_error
+from talos_stacks.simulator.machine.pods import Container, Pod
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
-from talos_stacks.simulator.machine.services.pods import Container, Pod
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
-    from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 
 
-async def run_pods(session: "Session", api: "KubeApi") -> None:
-    """Start each pod that the kubelet has, and replace it when the kubelet gets another one; until cancelled."""
+class _ApiServer(Protocol):
+    """The server that the kube-apiserver pod starts and stops."""
+
+    containers: dict[str, Container]
+
+    async def listen(self) -> None:
+        """Start serving."""
+
+    async def stop(self) -> None:
+        """Stop gracefully."""
+
+
+async def run_pods(session: BootContext, api: _ApiServer) -> None:
+    """Run each pod that the kubelet has polled, and replace it when it changes, until canceled."""
     await session.static_pods.start()
     try:
         async with asyncio.TaskGroup() as tasks:
@@ -25,7 +34,7 @@ async def run_pods(session: "Session", api: "KubeApi") -> None:
         api.containers.clear()
 
 
-async def _supervise(session: "Session", api: "KubeApi", name: str) -> None:
+async def _supervise(session: BootContext, api: _ApiServer, name: str) -> None:
     pods = session.static_pods
     while True:
         pod = pods.polled.get(name)
@@ -36,18 +45,18 @@ async def _supervise(session: "Session", api: "KubeApi", name: str) -> None:
             if starting:
                 starting.cancel()
         if name == API_SERVER:
-            session.machine.record("apiserver-restart")
+            session.record("apiserver-restart")
             await api.stop()
         api.containers.pop(name, None)
 
 
-async def _start(session: "Session", api: "KubeApi", pod: Pod) -> None:
+async def _start(session: BootContext, api: _ApiServer, pod: Pod) -> None:
     container = api.containers[pod.name] = Container(pod)
-    clock = session.machine.world.clock
+    clock = session.clock
     if error := flag_error(pod.name, tag(pod.image), pod.flags):
         await clock.sleep(durations.FLAG_PARSING)
         container.running, container.log = False, lambda: f"Error: {error}"
-        session.machine.record("component-failed", component=pod.name)
+        session.record("component-failed", component=pod.name)
         return
     await clock.sleep(durations.API_SERVER)
     if pod.name == API_SERVER:

@@ -1,27 +1,23 @@
-"""How a changed configuration reaches the static pods: Talos renders them, and the kubelet polls for them.
+"""Render the control plane's static pods from the configuration, and simulate the kubelet polling for them.
 
 Sources: Talos v1.13.9 controllers/k8s/control_plane_static_pod.go and render_config_static_pods.go, the kubelet's
 default ``httpCheckFrequency``, and the recording timeline-apiserver-bad-flag.json. The delay is always a whole period.
 """
 
 import asyncio
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos.desired_pods import CONFIG_FILE_VERSION, CONFIG_VERSION, SECRETS_VERSION
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.flags import extra_flags
+from talos_stacks.simulator.machine.pods import Pod
 from talos_stacks.simulator.machine.resources import kubernetes as resources
-from talos_stacks.simulator.machine.services.pods import Pod
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.machine.boot_session import Session
+from talos_stacks.simulator.machine.resources.base import ResourceContext
 
 
 class StaticPods:
     """The pods that Talos has ``rendered``, and those that the kubelet has ``polled`` and runs."""
 
-    def __init__(self, session: "Session") -> None:
-        """There are no pods before ``start``."""
+    def __init__(self, session: ResourceContext) -> None:
         self._session = session
         self._poll: asyncio.Task[None] | None = None
         self._replaced = asyncio.Condition()
@@ -34,12 +30,12 @@ class StaticPods:
         """Wait for etcd and the kubelet, then render the first pods."""
         session = self._session
         while not (session.etcd and session.etcd.healthy and session.kubelet.running):
-            await session.machine.world.clock.sleep(1.0, at_least=0.1)
+            await session.clock.sleep(1.0, at_least=0.1)
         self._render()
         self.polled = self.rendered
 
     def reconcile(self) -> None:
-        """Act on the session's current configuration."""
+        """Render the pods from the current configuration, and schedule a poll if they changed."""
         session = self._session
         for kind in (*resources.COMPONENTS.values(), *resources.CONFIG_FILES, resources.ISSUED_SECRETS):
             resources.versions(session, kind)
@@ -51,18 +47,18 @@ class StaticPods:
                 self._poll = session.spawn(self._poll_later())
 
     async def replaced(self, name: str, pod: Pod | None) -> None:
-        """Wait until the kubelet has another pod of this name."""
+        """Wait until the kubelet has a different pod of this name."""
         async with self._replaced:
             await self._replaced.wait_for(lambda: self.polled.get(name) != pod)
 
     async def _issue_certificates(self, root: list[str]) -> None:
-        await self._session.machine.world.clock.sleep(durations.CERTIFICATES)
+        await self._session.clock.sleep(durations.CERTIFICATES)
         if root == resources.versions(self._session, resources.ROOT_SECRETS):
             self.issued_for = root
             self.reconcile()
 
     async def _poll_later(self) -> None:
-        clock = self._session.machine.world.clock
+        clock = self._session.clock
         await clock.sleep(durations.STATIC_POD_POLL)
         while not self._session.kubelet.running:
             await clock.sleep(1.0, at_least=0.1)
@@ -79,7 +75,7 @@ class StaticPods:
         session = self._session
         (secrets,) = resources.versions(session, resources.ISSUED_SECRETS)
         versions = {CONFIG_VERSION: resources.version_of(session, app), SECRETS_VERSION: secrets}
-        if app == resources.API_SERVER:  # it restarts for the scheduler's configuration too
+        if app == resources.API_SERVER:  # the API server also restarts when the scheduler's configuration changes
             files = [version for kind in resources.CONFIG_FILES for version in resources.versions(session, kind)]
             versions[CONFIG_FILE_VERSION] = "".join([*files, resources.version_of(session, resources.SCHEDULER)])
         flags = extra_flags(session.settings.component(resources.SECTIONS[app]))

@@ -1,4 +1,4 @@
-"""Talking to a real etcd through its JSON gateway, with the certificates of the configuration."""
+"""A client for the JSON gateway of the real etcd."""
 
 import base64
 import json
@@ -11,22 +11,21 @@ from talos_stacks.simulator.machine.http import Answer, Client
 
 CLIENT_PORT = 2379
 PEER_PORT = 2380
-_TIMEOUT = 5.0  # real seconds: etcd keeps real time
-_CHANGE = 60.0  # Talos waits for what etcd says of a change of its members, which may take it 7 s and more
+_TIMEOUT = 5.0  # real seconds, because etcd runs in real time
+_MEMBERSHIP_TIMEOUT = 60.0  # Talos waits for the result of a membership change, which can take 7 s or more
 _REQUIRE_LEADER = {"grpc-metadata-hasleader": "true"}  # what WithRequireLeader of etcd's client sends
 
 
 class EtcdError(Exception):
-    """etcd refused a call, or no endpoint answered: ``code`` is the gRPC code, 14 when none answered."""
+    """etcd rejected a call, or no endpoint responded. ``code`` is the gRPC code: 14 if none responded."""
 
     def __init__(self, message: str, code: int = 14) -> None:
-        """Keep etcd's own words."""
         super().__init__(message)
         self.code = code
 
 
 class EtcdUnreachableError(EtcdError):
-    """No endpoint answered. etcd's own client does not fail then: it waits for one until its deadline."""
+    """No endpoint responded. etcd's Go client does not fail in this case, but waits until its deadline."""
 
 
 @dataclass(frozen=True)
@@ -41,54 +40,53 @@ class Member:
 
 
 class Gateway:
-    """Calls to the etcd members at ``hosts``, the first that answers counts; raises EtcdError."""
+    """Calls the etcd members at ``hosts`` in order, until one succeeds. Calls raise EtcdError."""
 
     def __init__(self, hosts: Sequence[str], client: Client, headers: Mapping[str, str] | None = None) -> None:
-        """Remember where the members are, and who asks them."""
         self.hosts = tuple(hosts)
-        self._client = client
+        self._http = client
         self._headers = headers
 
     def requiring_leader(self) -> "Gateway":
-        """Return a gateway whose calls fail at once, instead of waiting, on a member that has no leader."""
-        return Gateway(self.hosts, self._client, _REQUIRE_LEADER)
+        """Return a client whose calls fail immediately, instead of waiting, on a member that has no leader."""
+        return Gateway(self.hosts, self._http, _REQUIRE_LEADER)
 
-    async def call(self, path: str, body: Mapping[str, Any] | None = None, seconds: float = _TIMEOUT) -> dict[str, Any]:
-        """One call with one answer."""
-        return _json(await self._post(path, body or {}, seconds))
+    async def call(self, path: str, body: Mapping[str, Any] | None = None, timeout: float = _TIMEOUT) -> dict[str, Any]:
+        """Make a unary call and return the response."""
+        return _json(await self._post(path, body or {}, timeout))
 
     async def members(self, *, local: bool = False) -> tuple[Member, ...]:
-        """The members, as agreed by a majority unless ``local``."""
-        answer = await self.call("/v3/cluster/member/list", {"linearizable": not local})
-        return tuple(_member(member) for member in answer.get("members", ()))
+        """List the members. The read is linearizable unless ``local`` is set."""
+        response = await self.call("/v3/cluster/member/list", {"linearizable": not local})
+        return tuple(_member(member) for member in response.get("members", ()))
 
     async def add_learner(self, peer_url: str) -> int:
-        """Add a member that does not vote yet; returns its id."""
-        answer = await self.call("/v3/cluster/member/add", {"peerURLs": [peer_url], "isLearner": True})
-        return int(answer["member"]["ID"])
+        """Add a learner and return its ID."""
+        response = await self.call("/v3/cluster/member/add", {"peerURLs": [peer_url], "isLearner": True})
+        return int(response["member"]["ID"])
 
     async def promote(self, member: int) -> None:
-        """Let a learner vote; refused until it has caught up."""
+        """Promote a learner to a voting member. Fails until it has caught up."""
         await self.call("/v3/cluster/member/promote", {"ID": str(member)})
 
     async def remove(self, member: int) -> None:
-        """Take a member out of the cluster."""
-        await self.call("/v3/cluster/member/remove", {"ID": str(member)}, _CHANGE)
+        """Remove a member from the cluster."""
+        await self.call("/v3/cluster/member/remove", {"ID": str(member)}, _MEMBERSHIP_TIMEOUT)
 
     async def status(self) -> dict[str, Any]:
-        """What one member says of itself."""
+        """Return the status of one member."""
         return await self.call("/v3/maintenance/status")
 
     async def move_leader(self, target: int) -> None:
-        """Give the lead to another member; only the leader can."""
+        """Transfer leadership to another member. Must be called on the leader."""
         await self.call("/v3/maintenance/transfer-leadership", {"targetID": str(target)})
 
     async def defragment(self) -> None:
-        """Give back the space that deleted values took; the member answers nobody meanwhile."""
-        await self.call("/v3/maintenance/defragment", seconds=60.0)
+        """Free the space of deleted values. The member serves no requests meanwhile."""
+        await self.call("/v3/maintenance/defragment", timeout=60.0)
 
     async def alarms(self, *, disarm: bool = False) -> tuple[tuple[int, str], ...]:
-        """The alarms of all members, by member id; ``disarm`` ends them."""
+        """Return the alarms of all members as (member ID, alarm), and clear them if ``disarm`` is set."""
         raised = (await self.call("/v3/maintenance/alarm", {"action": "GET"})).get("alarms", ())
         if disarm:
             for alarm in raised:
@@ -96,13 +94,13 @@ class Gateway:
         return tuple((int(alarm["memberID"]), str(alarm["alarm"])) for alarm in raised)
 
     async def snapshot(self) -> bytes:
-        """A snapshot of the database."""
-        answer = await self._post("/v3/maintenance/snapshot", {}, 60.0)
-        blobs = (json.loads(line)["result"].get("blob", "") for line in answer.body.splitlines() if line.strip())
+        """Return a snapshot of the database."""
+        response = await self._post("/v3/maintenance/snapshot", {}, 60.0)
+        blobs = (json.loads(line)["result"].get("blob", "") for line in response.body.splitlines() if line.strip())
         return b"".join(base64.b64decode(blob) for blob in blobs)
 
     async def healthy(self) -> bool:
-        """Whether a majority answers a read."""
+        """Return whether a linearizable read succeeds, which requires quorum."""
         try:
             await self.header()
         except EtcdError:
@@ -110,23 +108,23 @@ class Gateway:
         return True
 
     async def header(self) -> dict[str, Any]:
-        """What a majority agrees on now: the ids of cluster and member, and the revision."""
-        found: dict[str, Any] = (await self.call("/v3/kv/range", {"key": text("health")}))["header"]
-        return found
+        """Return the header of a linearizable read: cluster ID, member ID and revision."""
+        header: dict[str, Any] = (await self.call("/v3/kv/range", {"key": text("health")}))["header"]
+        return header
 
     async def get(self, key: str) -> bytes | None:
-        """One value."""
-        found = (await self.call("/v3/kv/range", {"key": text(key)})).get("kvs", ())
-        return base64.b64decode(found[0].get("value", "")) if found else None
+        """Return the value of a key, or None."""
+        pairs = (await self.call("/v3/kv/range", {"key": text(key)})).get("kvs", ())
+        return base64.b64decode(pairs[0].get("value", "")) if pairs else None
 
     async def range(self, prefix: str) -> dict[str, bytes]:
-        """Every key that starts with ``prefix`` (which ends in a slash), with its value."""
+        """Return the keys and values below ``prefix``, which must end in a slash."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
-        found = (await self.call("/v3/kv/range", {"key": text(prefix), "range_end": text(end)})).get("kvs", ())
-        return {base64.b64decode(kv["key"]).decode(): base64.b64decode(kv.get("value", "")) for kv in found}
+        pairs = (await self.call("/v3/kv/range", {"key": text(prefix), "range_end": text(end)})).get("kvs", ())
+        return {base64.b64decode(kv["key"]).decode(): base64.b64decode(kv.get("value", "")) for kv in pairs}
 
     async def put(self, key: str, value: bytes, lease: str = "0") -> None:
-        """Write one value, under a lease or for good."""
+        """Write one value, optionally attached to a lease."""
         await self.call("/v3/kv/put", {"key": text(key), "value": base64.b64encode(value).decode(), "lease": lease})
 
     async def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> None:
@@ -151,53 +149,53 @@ class Gateway:
         await self.call("/v3/kv/deleterange", {"key": text(key)})
 
     async def claim(self, key: str, value: str, lease: str) -> str:
-        """Write ``value`` unless the key exists; returns the value it has then."""
-        wanted = {"key": text(key), "value": text(value), "lease": lease}
+        """Write ``value`` unless the key exists, and return the key's resulting value."""
+        put = {"key": text(key), "value": text(value), "lease": lease}
         body = {
             "compare": [{"key": text(key), "target": "CREATE", "create_revision": "0"}],
-            "success": [{"request_put": wanted}],
+            "success": [{"request_put": put}],
             "failure": [{"request_range": {"key": text(key)}}],
         }
-        answer = await self.call("/v3/kv/txn", body)
-        if answer.get("succeeded"):
+        response = await self.call("/v3/kv/txn", body)
+        if response.get("succeeded"):
             return value
-        found = answer["responses"][0]["response_range"].get("kvs", ())
-        return base64.b64decode(found[0].get("value", "")).decode() if found else ""
+        pairs = response["responses"][0]["response_range"].get("kvs", ())
+        return base64.b64decode(pairs[0].get("value", "")).decode() if pairs else ""
 
-    async def _post(self, path: str, body: Mapping[str, Any], seconds: float) -> Answer:
+    async def _post(self, path: str, body: Mapping[str, Any], timeout: float) -> Answer:
         unreachable = EtcdUnreachableError("no etcd endpoint is known")
-        refusal = None
+        rejection = None
         for host in self.hosts:
             try:
-                answer = await self._client.ask(
-                    host, CLIENT_PORT, path, method="POST", body=body, headers=self._headers, timeout=seconds
+                response = await self._http.ask(
+                    host, CLIENT_PORT, path, method="POST", body=body, headers=self._headers, timeout=timeout
                 )
             except OSError as error:
-                where = written(host, CLIENT_PORT)
-                unreachable = EtcdUnreachableError(f"etcd at {where} does not answer ({type(error).__name__})")
+                endpoint = written(host, CLIENT_PORT)
+                unreachable = EtcdUnreachableError(f"etcd at {endpoint} does not answer ({type(error).__name__})")
                 continue
-            if answer.status == 200:
-                return answer
-            refusal = _refusal(answer)
-        raise refusal or unreachable
+            if response.status == 200:
+                return response
+            rejection = _error_from(response)
+        raise rejection or unreachable
 
 
 def text(value: str) -> str:
-    """Text as the gateway wants bytes: base64."""
+    """Encode text in base64, as the gateway expects for bytes fields."""
     return base64.b64encode(value.encode()).decode()
 
 
-def _json(answer: Answer) -> dict[str, Any]:
-    value = answer.json()
+def _json(response: Answer) -> dict[str, Any]:
+    value = response.json()
     return value if isinstance(value, dict) else {}
 
 
-def _refusal(answer: Answer) -> EtcdError:
+def _error_from(response: Answer) -> EtcdError:
     try:
-        said = answer.json()
-        return EtcdError(str(said.get("message") or said.get("error")), int(said.get("code", 2)))
+        body = response.json()
+        return EtcdError(str(body.get("message") or body.get("error")), int(body.get("code", 2)))
     except (ValueError, AttributeError):
-        return EtcdError(f"etcd answered with HTTP status {answer.status}", 2)
+        return EtcdError(f"etcd answered with HTTP status {response.status}", 2)
 
 
 def _member(raw: Mapping[str, Any]) -> Member:

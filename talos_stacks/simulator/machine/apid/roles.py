@@ -1,11 +1,11 @@
-"""Who may call what on the machine API, from the rules in Talos's pkg/system/services/machined.go."""
+"""Role-based access rules of the Talos API. Source: Talos's pkg/system/services/machined.go."""
 
 from collections.abc import Iterable, Mapping
 
 ADMIN, OPERATOR, READER = "os:admin", "os:operator", "os:reader"
 ETCD_BACKUP, IMPERSONATOR = "os:etcd:backup", "os:impersonator"
 ROLE_METADATA = "talos-role"
-KNOWN = frozenset({ADMIN, OPERATOR, READER, ETCD_BACKUP, IMPERSONATOR})
+KNOWN_ROLES = frozenset({ADMIN, OPERATOR, READER, ETCD_BACKUP, IMPERSONATOR})
 
 _READ = frozenset({ADMIN, OPERATOR, READER})
 _OPERATE = frozenset({ADMIN, OPERATOR})
@@ -17,7 +17,7 @@ _MACHINE: Mapping[str, frozenset[str]] = {
     **dict.fromkeys(("Reboot", "Shutdown", "ServiceRestart"), _OPERATE),
     **dict.fromkeys(("ImagePull", "EtcdAlarmDisarm", "EtcdDefragment"), _OPERATE),
     "EtcdSnapshot": _OPERATE | {ETCD_BACKUP},
-    "ApplyConfiguration": frozenset({ADMIN, READER}),  # readers in maintenance mode only: the call itself looks
+    "ApplyConfiguration": frozenset({ADMIN, READER}),  # the handler allows readers only in maintenance mode
 }
 
 _RULES: Mapping[str, frozenset[str]] = {
@@ -30,6 +30,6 @@ _RULES: Mapping[str, frozenset[str]] = {
 }
 
 
-def may_call(method: str, roles: Iterable[str]) -> bool:
-    """Whether one of ``roles`` may call ``method`` (its full path); what has no rule is for administrators."""
+def can_call(method: str, roles: Iterable[str]) -> bool:
+    """Return whether any of ``roles`` may call ``method``, a full path. A method without a rule requires os:admin."""
     return bool(_RULES.get(method, _ADMINISTER) & set(roles))

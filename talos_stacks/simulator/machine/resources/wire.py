@@ -1,10 +1,10 @@
-"""Protobuf on the wire, for the few messages of which only a field or two matter."""
+"""A minimal protobuf encoder, for messages of which clients read only a few fields."""
 
 Value = int | str | bytes
 
 
 def message(*fields: tuple[int, Value]) -> bytes:
-    """A message with these fields by number; what is empty or zero is left out, as in proto3."""
+    """Encode fields given as (number, value). Empty and zero values are omitted, as in proto3."""
     return b"".join(_field(number, value) for number, value in fields if value)
 
 

@@ -1,0 +1,104 @@
+"""The Talos API port of a running machine, opened with the certificate for its current mode."""
+
+import asyncio
+import contextlib
+from collections.abc import Iterator, Mapping
+
+from grpclib.const import Handler
+
+from talos_stacks.simulator.loopback import answers
+from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine.apid.identity import Identity, configured_identity, maintenance_identity
+from talos_stacks.simulator.machine.apid.listener import Listener
+from talos_stacks.simulator.machine.apid.relay import Proxy
+from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.links import unreachable_reason
+
+_LINGER = 0.05  # real seconds for flushing responses that were already written
+_RESPONSE_TIMEOUT = 5.0  # real seconds
+
+
+class ApiPort:
+    """The listener of one boot session and, on a control plane node, its proxy to other nodes."""
+
+    def __init__(self, session: BootContext, methods: Mapping[str, Handler]) -> None:
+        """``methods`` has the RPC handlers by method path."""
+        self._methods = methods
+        self.relay: Proxy | None = None
+        self._session = session
+        self._listener: Listener | None = None
+        self._lock = asyncio.Lock()
+        self._calls = 0
+        self._idle = asyncio.Event()
+        self._idle.set()
+
+    @contextlib.contextmanager
+    def track_call(self) -> Iterator[None]:
+        """Count a call as in flight for the duration of the block."""
+        self._calls += 1
+        self._idle.clear()
+        try:
+            yield
+        finally:
+            self._calls -= 1
+            if not self._calls:
+                self._idle.set()
+
+    async def open_maintenance(self) -> None:
+        """Serve the API in maintenance mode."""
+        await self._serve(maintenance_identity(self._session))
+
+    async def open(self) -> None:
+        """Serve the API of a configured machine, as soon as it has a certificate."""
+        async with self._lock:
+            await self._open()
+
+    async def reopen(self) -> None:
+        """Reopen the port with new certificates."""
+        async with self._lock:
+            await self.close_gracefully()
+            await self._open()
+
+    async def _open(self) -> None:
+        session = self._session
+        if reason := unreachable_reason(session.settings.documents, session.hardware.ports):
+            session.record("address-lost", why=reason)
+            return
+        identity = await configured_identity(session)
+        self.relay = Proxy(identity.client, session.address) if identity.client else None
+        await self._serve(identity)
+
+    async def close_gracefully(self) -> None:
+        """Close after in-flight calls have sent their responses, even if the host is busy."""
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._idle.wait(), _RESPONSE_TIMEOUT)
+        await asyncio.sleep(_LINGER)
+        self.close()
+
+    def close(self) -> None:
+        """Stop listening and abort every connection."""
+        if self._listener:
+            self._listener.close()
+
+    def set_refusing(self, refuse: bool) -> None:
+        """Close or reopen the port for the ``refuse`` fault."""
+        if self._listener and refuse:
+            self._listener.close()
+        elif self._listener:
+            self._session.spawn(self._listen(self._listener))
+
+    async def _serve(self, identity: Identity) -> None:
+        first, *others = self._session.addresses
+        local = [first, *filter(answers, others)]  # the host may have no IPv6
+        self._listener = Listener(local, identity.server, self._methods)
+        await self._listen(self._listener)
+
+    async def _listen(self, listener: Listener) -> None:
+        session = self._session
+        while not session.fault("refuse"):
+            try:
+                return await listener.open()
+            except OSError as error:
+                session.record("unreachable", address=listener.addresses[0], why=str(error.strerror))
+                await session.clock.sleep(durations.RETRY, at_least=0.5)
+        return None

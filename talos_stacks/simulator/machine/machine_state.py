@@ -1,0 +1,83 @@
+"""The state of a Talos machine that survives a reboot: hardware, system disk, images and etcd data."""
+
+import shutil
+from pathlib import Path
+
+from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.powered import PoweredMachine
+from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, image_schematic, image_version
+
+
+class MachineState(PoweredMachine):
+    """The part of a machine that a boot session reads and writes. ``Machine`` adds the boot loop."""
+
+    def __init__(self, hardware: Hardware, simulation: MachineWorld) -> None:
+        super().__init__(hardware.name, simulation)
+        self.hardware = hardware
+        self.disk = SystemDisk()
+        if hardware.preinstalled:
+            self.disk.write("", hardware.talos_version, hardware.schematic)
+        self.cluster = self.role = ""  # from the last configuration, as discovery would remember them
+        self.member = 0  # the etcd member ID, which belongs to the etcd data
+        self.restored = False  # etcd has just been restored from a snapshot
+        self.images: set[tuple[int, str]] = set()  # pulled images, as containerd namespace and name
+
+    @property
+    def directory(self) -> Path:
+        """The folder for the machine's etcd data, certificates and logs."""
+        return self.simulation.workdir / self.hardware.uuid
+
+    @property
+    def snapshot(self) -> Path:
+        """The path of an uploaded etcd snapshot. The file may not exist."""
+        return self.directory / "etcd.snapshot"
+
+    @property
+    def next_entry(self) -> BootEntry:
+        """The entry that the next boot uses: from the disk, or from the boot media if Talos is not installed."""
+        return self.disk.default or BootEntry("", self.hardware.talos_version, self.hardware.schematic)
+
+    def track_config(self, settings: Settings) -> None:
+        """Remember the configuration's cluster and role, and have the journal redact its secrets."""
+        self.cluster, self.role = settings.cluster_key, settings.role
+        self.simulation.journal.keep_secret(settings.secrets())
+
+    def persist(self, text: str) -> None:
+        """Write a configuration to the disk. Does nothing if Talos is not installed."""
+        if self.disk.installed:
+            self.disk.configuration = text
+
+    def install(self, image: str, text: str | None) -> None:
+        """Write Talos and the configuration to an empty disk."""
+        self.disk.configuration = text
+        self.add_boot_entry(image, image_version(image, self.hardware.talos_version))
+
+    def add_boot_entry(self, image: str, version: str) -> None:
+        """Write a Talos version to the disk, for the next boot."""
+        running = self.disk.default
+        self.disk.write(image, version, image_schematic(image))
+        self.record("installed", image=image, version=version, beside=running.version if running else "")
+
+    def pull_error(self, image: str) -> str:
+        """Return why an image cannot be pulled, or an empty string."""
+        return f"{image}: not found" if self.fault("image-missing") else self.simulation.registry.missing(image)
+
+    def wipe(self) -> None:
+        """Wipe the whole system disk."""
+        self.disk = SystemDisk()
+        self.cluster = self.role = ""
+        self.wipe_ephemeral()
+        self.wipe_etcd()
+        self.record("wiped")
+
+    def wipe_ephemeral(self) -> None:
+        """Delete the pulled images and the uploaded snapshot."""
+        self.images = set()
+        self.snapshot.unlink(missing_ok=True)
+
+    def wipe_etcd(self) -> None:
+        """Delete the etcd data."""
+        self.member = 0
+        shutil.rmtree(self.directory / "etcd", ignore_errors=True)
