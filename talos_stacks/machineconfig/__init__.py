@@ -1,4 +1,4 @@
-"""Pure text work on the machine configuration: render the files of `patches/`, check what came out, name images."""
+"""Render patches into Talos machine configs, then validate, diff and redact them. Nothing here contacts a node."""
 
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.plan import Plan, PlanError, make_plan

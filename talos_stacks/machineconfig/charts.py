@@ -1,6 +1,6 @@
-"""Rendered charts: where they are kept, and whether each still follows from the stack file.
+"""Rendered Helm charts: where they are stored, and whether they still match the stack file.
 
-The head of a file says what it was rendered from, so that a preview needs neither the chart nor helm.
+Each file's header records the settings that it was rendered from, so a preview needs neither the chart nor helm.
 """
 
 import hashlib
@@ -17,19 +17,20 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.manifests import ASKED
 
 UPDATE = "talos-stacks manifests update"
-_FIRST = f"# Rendered by `{UPDATE}`, which replaces it: changes belong into the chart's values."
-_HEAD = re.compile(r"(?:#.*\n)*# text: .*\n")
-_LINE = re.compile(r"^# (\w+): (.*)$", re.MULTILINE)
+# Existing files are recognized by this exact line, so it must not change.
+_HEADER_START = f"# Rendered by `{UPDATE}`, which replaces it: changes belong into the chart's values."
+_HEADER = re.compile(r"(?:#.*\n)*# text: .*\n")
+_HEADER_FIELD = re.compile(r"^# (\w+): (.*)$", re.MULTILINE)
 _TEXT = "text"
 
 
 def file_of(topology: Topology, name: str) -> str:
-    """Return where the chart of this name is kept, below `patches/`."""
+    """Return the path of a rendered chart, relative to ``patches/``."""
     return f"{MANIFESTS}/{topology.name}/{name}.yaml"
 
 
 def origin(topology: Topology, name: str) -> dict[str, str]:
-    """Return what a rendering depends on, by the keys of the stack file; of values a digest."""
+    """Return the settings that a rendered chart depends on, by stack file key. The values are given as a digest."""
     chart = topology.manifests.charts[name]
     return {
         "repository": chart.repository,
@@ -45,49 +46,49 @@ def origin(topology: Topology, name: str) -> dict[str, str]:
 
 
 def with_head(topology: Topology, name: str, text: str) -> str:
-    """Return a rendering as it is kept."""
-    said = origin(topology, name) | {_TEXT: _digest(text)}
-    return "\n".join([_FIRST, *(f"# {key}: {value}" for key, value in said.items() if value), text])
+    """Return a rendered chart with its header, ready to be stored."""
+    header_fields = origin(topology, name) | {_TEXT: _digest(text)}
+    return "\n".join([_HEADER_START, *(f"# {key}: {value}" for key, value in header_fields.items() if value), text])
 
 
-def is_rendered(kept: str) -> bool:
-    """Whether a file was written by that command."""
-    return kept.startswith(_FIRST)
+def is_rendered(stored: str) -> bool:
+    """Return whether a file was written by ``talos-stacks manifests update``."""
+    return stored.startswith(_HEADER_START)
 
 
-def without_head(kept: str) -> str:
-    """Return the objects of a file alone."""
-    found = _HEAD.match(kept)
-    return kept[found.end() :] if found else kept
+def without_head(stored: str) -> str:
+    """Return a stored chart without its header."""
+    match = _HEADER.match(stored)
+    return stored[match.end() :] if match else stored
 
 
-def stale(topology: Topology, name: str, kept: str | None) -> Iterator[Finding]:
-    """Say why a chart is to be rendered again; ``kept`` is the text of its file, None where there is none."""
+def stale(topology: Topology, name: str, stored: str | None) -> Iterator[Finding]:
+    """Report why a chart must be rendered again. ``stored`` is the text of its file, or None if there is no file."""
     file, path, cure = in_patches(file_of(topology, name)), ("manifests", "charts", name), f"run `{UPDATE}`"
-    if kept is None:
-        yield Finding(Place(path=path), f"is not rendered: there is no {file}", cure)
+    if stored is None:
+        yield Finding(Place(path=path), f"is not rendered: {file} does not exist", cure)
         return
-    head = _HEAD.match(kept)
-    said = dict(_LINE.findall(head[0])) if head else {}
-    other = [key for key, value in origin(topology, name).items() if said.get(key, "") != value]
-    if other:
-        yield Finding(Place(path=path), f"{file} was rendered with other settings: {', '.join(other)}", cure)
-    elif said[_TEXT] != _digest(without_head(kept)):
-        message = "was changed after it was rendered, and the next rendering would undo that"
-        yield Finding(Place(file), message, f"write it into the chart's values and {cure}")
+    header = _HEADER.match(stored)
+    header_fields = dict(_HEADER_FIELD.findall(header[0])) if header else {}
+    changed = [key for key, value in origin(topology, name).items() if header_fields.get(key, "") != value]
+    if changed:
+        yield Finding(Place(path=path), f"{file} was rendered with different settings: {', '.join(changed)}", cure)
+    elif header_fields[_TEXT] != _digest(without_head(stored)):
+        message = "was edited after it was rendered, and rendering it again would undo the edit"
+        yield Finding(Place(file), message, f"move the change into the chart's values and {cure}")
 
 
 def with_placeholders(values: Any) -> Any:
-    """Return a chart's values as helm gets them: with a placeholder for each secret."""
+    """Return a chart's values for helm, with a placeholder in place of each secret reference."""
     if isinstance(values, str):
-        return ASKED.sub(lambda found: placeholder(found[1]), values)
+        return ASKED.sub(lambda match: placeholder(match[1]), values)
     if isinstance(values, Mapping):
-        return {key: with_placeholders(each) for key, each in values.items()}
-    return [with_placeholders(each) for each in values] if isinstance(values, list) else values
+        return {key: with_placeholders(item) for key, item in values.items()}
+    return [with_placeholders(item) for item in values] if isinstance(values, list) else values
 
 
 def asking(text: str, secrets: frozenset[str]) -> str:
-    """Return a kept rendering with placeholders for its marks, each of which is in quotes there."""
+    """Replace the secret markers in a stored chart with placeholders. Every marker is inside a quoted string."""
     for name in secrets:
         text = text.replace(mark(name), placeholder(name, 1))
     return text

@@ -1,4 +1,4 @@
-"""The client certificates of administrators, made anew from their CA before they end."""
+"""Renew admin client certificates from their CA before they expire."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -7,27 +7,27 @@ from talos_stacks.machinery.pki import CLIENT_LIFETIME, client_certificate
 from talos_stacks.machinery.secrets import KeyPair
 
 TALOS, KUBERNETES = ("os:admin", ""), ("system:masters", "admin")
-"""Organization and common name of an administrator."""
+"""The organization and common name in an admin certificate."""
 
 
 def successor(
     crt: str, ca_crt: str, ca_key: str, now: datetime | None = None, subject: tuple[str, str] = TALOS
 ) -> tuple[str, str] | None:
-    """Return a new certificate and its key where less than a third of the old one's time is left.
+    """Return a new certificate and key if less than a third of the old certificate's lifetime remains.
 
-    All are in PEM form. The new one lasts as long as the old one did, a year at most, and no longer than the CA. None
-    where there is no need, and where the CA leaves no time. Raises ValueError, without a secret, for what is no
-    certificate or no CA.
+    All values are PEM. The new certificate lasts as long as the old one did, but at most a year and not beyond the CA.
+    Returns None if no renewal is due, or if the CA expires too soon for one to help. Raises ValueError, without any
+    secret in the message, for an invalid certificate or CA.
     """
     moment, ca = now or datetime.now(UTC), KeyPair(ca_crt, ca_key)
-    whole = end_of(crt) - start_of(crt)
-    if end_of(crt) - moment > whole / 3:
+    old_lifetime = end_of(crt) - start_of(crt)
+    if end_of(crt) - moment > old_lifetime / 3:
         return None
-    lifetime = min(CLIENT_LIFETIME, whole, end_of(ca.crt) - moment - timedelta(minutes=1))
+    lifetime = min(CLIENT_LIFETIME, old_lifetime, end_of(ca.crt) - moment - timedelta(minutes=1))
     if moment + lifetime <= end_of(crt):
         return None
     try:
-        made = client_certificate(ca, *subject, lifetime=BACKDATED + lifetime, now=moment - BACKDATED)
-    except ValueError:  # its text could hold a part of the key
+        renewed = client_certificate(ca, *subject, lifetime=BACKDATED + lifetime, now=moment - BACKDATED)
+    except ValueError:  # the original message could contain part of the key
         raise ValueError("the CA cannot be read") from None
-    return made.crt, made.key
+    return renewed.crt, renewed.key

@@ -1,4 +1,4 @@
-"""`$patch: delete`, the word of Talos's patches for what is to go. Of something that is not there it does nothing."""
+"""The ``$patch: delete`` directive. Deleting something that does not exist has no effect."""
 
 from talos_stacks.machineconfig.documents import Document
 from talos_stacks.machinery.yaml.entries import PATCH
@@ -7,6 +7,6 @@ DELETE = "delete"
 
 
 def deletes_whole(document: Document) -> bool:
-    """Whether a document asks for the whole document of its kind and name to go."""
+    """Return whether a patch document deletes the whole document of its kind and name."""
     directive = document.root.get(PATCH)
     return bool(document.kind) and directive is not None and directive.text == DELETE

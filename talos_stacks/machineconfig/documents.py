@@ -1,4 +1,4 @@
-"""Rendered YAML as Talos reads it: documents with kind, name and lines. YAML 1.2; nothing converted, nothing lost."""
+"""Parse rendered YAML 1.2 into documents with kind, name and line numbers. Values are kept as written."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from talos_stacks.machinery.yaml.load import MappingNode
 
 @dataclass(frozen=True)
 class Document:
-    """One document. Without a kind it is part of the main one, `v1alpha1`."""
+    """One YAML document. If it has no kind, it belongs to the main v1alpha1 document."""
 
     root: Entry
     kind: str
@@ -19,38 +19,38 @@ class Document:
 
     @cached_property
     def entries(self) -> tuple[Entry, ...]:
-        """Every value in it, in the order of the text."""
+        """Every value in the document, in text order."""
         return tuple(self.root.walk())
 
     @cached_property
     def duplicate_keys(self) -> tuple[tuple[Entry, int], ...]:
-        """Every key that its map has had before, with the line of the first."""
+        """Every repeated map key, with the line of its first occurrence."""
         return tuple(_duplicate_keys(self.entries))
 
     @property
     def is_mapping(self) -> bool:
-        """Whether it can be a strategic merge patch at all."""
+        """Whether the document is a mapping, as a strategic merge patch must be."""
         return isinstance(self.root.node, MappingNode)
 
     @property
     def is_main(self) -> bool:
-        """Whether it is a fragment of machine and cluster."""
+        """Whether the document patches the v1alpha1 ``machine`` and ``cluster`` sections."""
         return self.is_mapping and not self.kind
 
     @property
     def place(self) -> str:
-        """`UserVolumeConfig/data`, as the configuration calls it."""
+        """The document's title in the config, such as ``UserVolumeConfig/data``."""
         return "/".join(filter(None, (self.kind, self.name))) or V1ALPHA1_KIND
 
     @property
     def title(self) -> str:
-        """`UserVolumeConfig data`, for messages."""
-        return f"{self.kind} {self.name}".strip() if self.kind else "machine and cluster"
+        """The document's name in messages, such as ``UserVolumeConfig data``."""
+        return f"{self.kind} {self.name}".strip() if self.kind else "the v1alpha1 document"
 
 
 @lru_cache(maxsize=512)
 def parse(text: str) -> tuple[Document, ...]:
-    """The documents of a text, empty ones left out; raises ConfigError with one problem where it is not YAML."""
+    """Return the non-empty documents in a text. Raise ConfigError with one problem if it is not valid YAML."""
     return tuple(map(_document, roots(text)))
 
 

@@ -1,4 +1,4 @@
-"""What the configuration of one node is made from, in one place for all who make it."""
+"""The inputs from which a node's machine config is generated, shared by all code that generates one."""
 
 from collections.abc import Sequence
 
@@ -13,7 +13,7 @@ _COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
 def arguments(
     topology: Topology, node: Node, patches: Sequence[Patch], bundle: Bundle, *, lenient: bool = False
 ) -> GenerateArgs:
-    """The arguments for a node, as the program gives them; it is never `lenient`."""
+    """Return the generation arguments for a node. The Pulumi program never sets ``lenient``."""
     return GenerateArgs(
         cluster_name=topology.name,
         cluster_endpoint=topology.endpoint.url,
@@ -30,12 +30,12 @@ def arguments(
 
 
 def given(topology: Topology, node: Node) -> dict[Path, tuple[Path, ...]]:
-    """Where the arguments end up in the configuration, with the keys of the stack file behind each, the best first."""
-    at = topology.place_of(node)
+    """Map each config path that an argument sets to the stack file keys behind it, most relevant first."""
+    node_path = topology.place_of(node)
     images = (("machine", "kubelet"), *(("cluster", part) for part in _COMPONENTS))
     return {
         ("cluster", "clusterName"): (("name",),),
-        ("cluster", "controlPlane", "endpoint"): (("endpoint",), ("network", "vip"), (*at, "address")),
-        ("machine", "type"): ((*at, "role"),),
+        ("cluster", "controlPlane", "endpoint"): (("endpoint",), ("network", "vip"), (*node_path, "address")),
+        ("machine", "type"): ((*node_path, "role"),),
         **{(*path, "image"): (("versions", "kubernetes"),) for path in images},
     }

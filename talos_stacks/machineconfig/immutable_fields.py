@@ -1,4 +1,4 @@
-"""Fields that are read once: what a change of them does not do to a machine or a cluster that lives."""
+"""Detect changes to fields that Talos reads only once, and explain their effect on a running node or cluster."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,21 +9,19 @@ from talos_stacks.machineconfig.placeholder import holds_placeholder
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.values import get
 
-_IDENTITY = (
-    "machines with the old value and with the new one do not find each other; it must not change in a running cluster"
-)
+_IDENTITY = "nodes with different values cannot discover each other; it must not change in a running cluster"
 _DOMAIN = (
-    "pods that run look for services in the old domain, for which CoreDNS does not answer any more: restart all pods"
-    " after the run"
+    "running pods keep looking up Services in the old domain, which CoreDNS no longer serves; restart all pods"
+    " after the update"
 )
-_AUTHORITY = "certificates of the old authority are refused at once; it is rotated with"
-_DISK = "the machine is installed and stays where it is; this needs a reset"
-_NETWORK = "what runs keeps its addresses, so the cluster would be on two networks; this needs a new cluster"
-_VOLUME = "the volume is made and stays as it is; this needs a wipe of the volume"
-_REGISTERED = "a node registers once, so its taints stay; set them through the Kubernetes API"
+_OLD_CA = "certificates from the old CA are rejected immediately; rotate it with"
+_DISK = "Talos is already installed and stays on its disk; this needs a reset"
+_NETWORK = "existing pods and Services keep their addresses, splitting the cluster's network; this needs a new cluster"
+_VOLUME = "the volume already exists and is not changed; this needs a wipe of the volume"
+_REGISTERED = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
 
 ENCRYPTION_KEYS = ("secretboxEncryptionSecret", "aescbcEncryptionSecret")
-"""Below cluster. The first one turns encryption at rest on: nothing was encrypted with another."""
+"""Keys under ``cluster``. Adding one enables encryption at rest, which is safe if there was none before."""
 _FIELDS: dict[tuple[str, ...], str] = {
     ("cluster", "network", "podSubnets"): _NETWORK,
     ("cluster", "network", "serviceSubnets"): _NETWORK,
@@ -31,57 +29,57 @@ _FIELDS: dict[tuple[str, ...], str] = {
     ("cluster", "clusterName"): "existing kubeconfigs and talosconfigs keep the old name",
     ("cluster", "id"): _IDENTITY,
     ("cluster", "secret"): _IDENTITY,
-    ("cluster", "ca"): f"{_AUTHORITY} `talos-stacks rotate-ca kubernetes`",
-    ("cluster", "etcd", "ca"): "a member with another authority cannot join the others; this needs a new cluster",
-    ("cluster", "aggregatorCA"): "API servers with the old authority refuse the new one until all have changed",
-    ("cluster", "serviceAccount"): "tokens signed with the old key are refused, those of running pods too",
-    **{("cluster", key): "what etcd holds encrypted with the old key can no longer be read" for key in ENCRYPTION_KEYS},
-    ("machine", "type"): "a machine keeps the role it was installed with; reset it first",
-    ("machine", "ca"): f"{_AUTHORITY} `talos-stacks rotate-ca talos`",
+    ("cluster", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca kubernetes`",
+    ("cluster", "etcd", "ca"): "an etcd member with a different CA cannot join the others; this needs a new cluster",
+    ("cluster", "aggregatorCA"): "API servers with the old CA reject the new one until all of them have changed",
+    ("cluster", "serviceAccount"): "tokens signed with the old key are rejected, including those of running pods",
+    **{("cluster", key): "etcd data encrypted with the old key can no longer be read" for key in ENCRYPTION_KEYS},
+    ("machine", "type"): "a node keeps the machine type that it was installed with; reset it first",
+    ("machine", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca talos`",
     ("machine", "install", "disk"): _DISK,
     ("machine", "install", "diskSelector"): _DISK,
     ("machine", "install", "wipe"): _DISK,
     ("machine", "install", "legacyBIOSSupport"): _DISK,
-    ("machine", "disks"): "partitions are made once; a disk that already has some is left alone",
+    ("machine", "disks"): "partitions are created only once, and a disk that already has partitions is not changed",
     ("machine", "kubelet", "extraConfig", "registerWithTaints"): _REGISTERED,
 }
 _SYSTEM = "VolumeConfig"
-"""Volumes that a machine has whether a document speaks of them or not."""
+"""The kind for system volumes, which exist whether or not a document configures them."""
 _CACHE = ("machine", "features", "imageCache", "localEnabled")
-"""What a machine has the volume IMAGECACHE with."""
+"""The setting that creates the IMAGECACHE volume."""
 _VOLUMES = (_SYSTEM, "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _PARTITIONS = {"STATE": "state", "EPHEMERAL": "ephemeral"}
-"""Volumes that machine.systemDiskEncryption speaks of, by its keys."""
-_ENCRYPTED = "a volume is encrypted when it is made, and stays as it is; this needs a wipe: talosctl reset"
-_KEYS = "Talos opens the volume with one of the keys that it has, and then takes the others: one of the old must stay"
+"""The volumes that machine.systemDiskEncryption configures, with their keys in that section."""
+_ENCRYPTED = "a volume's encryption is fixed when it is created; this needs a wipe: talosctl reset"
+_KEYS = "Talos unlocks the volume with an existing key before it adds new ones, so one of the old keys must stay"
 
 
 @dataclass(frozen=True)
 class ReadOnce:
-    """A field that has changed and is not read again: its path, and what will not happen, or will go wrong."""
+    """A changed field that Talos does not read again, and the consequence of that."""
 
     path: str
     consequence: str
     locks_out: bool = False
-    """Whether the machine does not mount the volume any more when it has booted."""
+    """Whether the node can no longer unlock the volume after its next boot."""
 
     def holds(self, place: str) -> bool:
-        """Whether a place is the field or in it."""
+        """Return whether ``place`` is this field or is inside it."""
         return place == self.path or place.startswith((f"{self.path}.", f"{self.path}["))
 
     def __str__(self) -> str:
-        """One line; it holds no value of the configuration."""
+        """Return a one-line description that contains no config values."""
         return f"{self.path} has changed: {self.consequence}"
 
 
 def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ReadOnce, ...]:
-    """What differs between two configurations of one machine and is not read again."""
+    """Return the changed read-once fields between two configs of one node."""
     sides = both(old_text, new_text)
     return read_once(*sides) if sides else ()
 
 
 def both(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
-    """Read two configurations; None where one is none: others say that better."""
+    """Parse two configs. Return None if either is invalid, which other code reports in more detail."""
     try:
         old, new = parse_configuration(old_text), parse_configuration(new_text)
     except ConfigError:
@@ -90,7 +88,7 @@ def both(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
 
 
 def read_once(old: Documents, new: Documents) -> tuple[ReadOnce, ...]:
-    """The same of two configurations as plain values by the document's title."""
+    """Return the changed read-once fields between two parsed configs."""
     return (*_fields(old, new), *_volumes(old, new))
 
 
@@ -112,22 +110,24 @@ def _fields(old: Documents, new: Documents) -> Iterator[ReadOnce]:
 def _volumes(old: Documents, new: Documents) -> Iterator[ReadOnce]:
     for title in dict.fromkeys((*old, *new)):
         kind, _, name = title.partition("/")
-        is_there = kind == _SYSTEM and (name != "IMAGECACHE" or get(in_fields(old), *_CACHE))
-        # Another volume that is new is made as it is described, and one that is gone from the file stays.
-        if kind in _VOLUMES and (is_there or (title in old and title in new)):
+        always_exists = kind == _SYSTEM and (name != "IMAGECACHE" or get(in_fields(old), *_CACHE))
+        # A new non-system volume is created as described, and one that is removed from the config stays on disk.
+        if kind in _VOLUMES and (always_exists or (title in old and title in new)):
             before, after = old.get(title) or {}, new.get(title) or {}
             for key in ("provisioning", "filesystem"):
-                if _fixed(before.get(key)) != _fixed(after.get(key)):
+                if _fixed_settings(before.get(key)) != _fixed_settings(after.get(key)):
                     yield ReadOnce(f"{title}:{key}", _VOLUME)
             if kind != _SYSTEM or name not in _PARTITIONS:
-                yield from _encryption(f"{title}:encryption", name, before.get("encryption"), after.get("encryption"))
+                yield from _encryption_changes(
+                    f"{title}:encryption", name, before.get("encryption"), after.get("encryption")
+                )
     for name in _PARTITIONS:
-        (_, before), (place, after) = _of_partition(old, name), _of_partition(new, name)
-        yield from _encryption(place or _of_partition(old, name)[0], name, before, after)
+        (_, before), (place, after) = _partition_encryption(old, name), _partition_encryption(new, name)
+        yield from _encryption_changes(place or _partition_encryption(old, name)[0], name, before, after)
 
 
-def _of_partition(documents: Documents, name: str) -> tuple[str, Any]:
-    """The encryption of a system partition, in whichever form it is said, and where; nothing where it is not."""
+def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
+    """Return the path and value of a system partition's encryption in either format, or ("", None)."""
     title, old = f"{_SYSTEM}/{name}", ("machine", "systemDiskEncryption", _PARTITIONS[name])
     if encryption := (documents.get(title) or {}).get("encryption"):
         return f"{title}:encryption", encryption
@@ -135,25 +135,25 @@ def _of_partition(documents: Documents, name: str) -> tuple[str, Any]:
     return (".".join(old), encryption) if encryption else ("", None)
 
 
-def _encryption(place: str, name: str, before: Any, after: Any) -> Iterator[ReadOnce]:
-    """What a change of a volume's encryption does not do: the volume is made, but keys can be exchanged."""
+def _encryption_changes(place: str, name: str, before: Any, after: Any) -> Iterator[ReadOnce]:
+    """Report a change in a volume's encryption. Only the keys of an existing volume can be changed."""
     before, after = before or {}, after or {}
-    if _apart_from_keys(before) != _apart_from_keys(after):
+    if _without_keys(before) != _without_keys(after):
         label = f" --system-labels-to-wipe {name}" if name in _PARTITIONS else ""
         yield ReadOnce(place, f"{_ENCRYPTED}{label}", locks_out=True)
     elif before.get("keys") != after.get("keys"):
-        yield ReadOnce(f"{place}.keys", _KEYS, locks_out=not _one_stays(before["keys"], after["keys"]))
+        yield ReadOnce(f"{place}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
 
 
-def _one_stays(before: Any, after: Any) -> bool:
-    """Whether one of the old keys is among the new; what a placeholder stands for may be the same."""
+def _keeps_a_key(before: Any, after: Any) -> bool:
+    """Return whether one of the old keys is still present. A secret placeholder may be an old key, so it counts."""
     return any(key in before or holds_placeholder(str(key)) for key in after)
 
 
-def _apart_from_keys(encryption: Any) -> dict[str, Any]:
+def _without_keys(encryption: Any) -> dict[str, Any]:
     return {key: value for key, value in encryption.items() if key != "keys"}
 
 
-def _fixed(part: Any) -> dict[str, Any]:
-    """What counts once of a part of a volume: it can grow later, up to its largest size."""
+def _fixed_settings(part: Any) -> dict[str, Any]:
+    """Return the volume settings that are read once. The size limits are not, because a volume can grow."""
     return {key: value for key, value in (part or {}).items() if key not in ("maxSize", "grow")}

@@ -1,4 +1,4 @@
-"""What a changed field does to a machine that lives, before anything is changed."""
+"""Predict what each changed config field will do to a running node."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -13,31 +13,31 @@ from talos_stacks.machinery.fields import field_of
 from talos_stacks.machinery.go_formats import bytes_of
 from talos_stacks.machinery.values import get
 
-_NEVER_REBOOTS = 14
-"""The first minor version of Talos that never reboots by itself for a configuration."""
+_NO_AUTO_REBOOT_SINCE = 14
+"""The first Talos minor version that never reboots automatically to apply a config."""
 _INSTALLER = ("machine", "install", "image")
 _REGISTRIES = ("machine", "registries", "config")
 _SIZE_LIMITS = (("provisioning", "maxSize"), ("provisioning", "grow"))
-_DEEPEST = 3
-"""How many steps of a path are told."""
+_MAX_PATH_DEPTH = 3
+"""The number of path segments shown for a change."""
 
 
 class Impact(Enum):
-    """What happens to a machine; the values are for messages, the least first."""
+    """The effect of a change on a node, from least to most disruptive. The values are shown in messages."""
 
-    NOTHING = "nothing happens to what runs"
-    MANIFESTS = "brought to Kubernetes after the control planes"
-    LIVE = "taken into use at once"
+    NOTHING = "no effect on the running node"
+    MANIFESTS = "applied to Kubernetes after the control plane nodes"
+    LIVE = "takes effect immediately"
     SERVICE = "a service restarts"
     REBOOT = "needs a reboot"
-    UPGRADE = "Talos is upgraded to it"
-    REINSTALL = "needs a wipe of the machine or the volume"
-    IDENTITY = "makes it another machine or another cluster"
+    UPGRADE = "triggers a Talos upgrade"
+    REINSTALL = "needs a wipe of the node or the volume"
+    IDENTITY = "changes the identity of the node or the cluster"
 
 
 @dataclass(frozen=True)
 class Effect:
-    """A place in a configuration that changes, without its values, and what that does."""
+    """A changed config path, without its values, and the impact of the change."""
 
     place: str
     impact: Impact
@@ -47,7 +47,7 @@ _Table = Mapping[str, Impact]
 
 
 def _table(places: Mapping[Impact, str]) -> _Table:
-    return {place: impact for impact, several in places.items() for place in several.split()}
+    return {place: impact for impact, paths in places.items() for place in paths.split()}
 
 
 _MAIN = _table(
@@ -80,9 +80,9 @@ _MAIN = _table(
         """,
     }
 )
-_OLDER: _Table = {"": Impact.REBOOT}
-"""Of Talos before 1.14, which reboots by itself for what it cannot take into use."""
-_NEWER = {
+_BEFORE_1_14: _Table = {"": Impact.REBOOT}
+"""Before 1.14, Talos reboots automatically for any change that it cannot apply live."""
+_SINCE_1_14 = {
     "": Impact.LIVE,
     **_table(
         {
@@ -110,7 +110,7 @@ _KINDS: Mapping[str, Impact] = {
         Impact.MANIFESTS,
     ),
 }
-"""Documents that are not taken into use as they come."""
+"""The document kinds whose changes are not simply applied live."""
 _RESTARTING_KINDS = (
     *("ContainerConfig", "CRIBaseRuntimeSpecConfig", "CRICustomizationConfig", "KubeAdmissionControlConfig"),
     *("KubeAPIServerConfig", "KubeAuthenticationConfig", "KubeAuthorizerConfig", "KubeControllerManagerConfig"),
@@ -120,70 +120,70 @@ _RESTARTING_KINDS = (
 
 
 def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = False) -> tuple[Effect, ...]:
-    """Return what each change from ``old`` to ``new`` does to a machine that runs Talos 1.`minor`.
+    """Return the effect of each change from ``old`` to ``new`` on a node that runs Talos 1.``minor``.
 
-    ``upgrades`` says that the machine is brought to the Talos of its installer: the configuration alone does not.
+    Pass ``upgrades`` if the node is also upgraded to its installer image. A config change alone does not upgrade it.
     """
-    once = read_once(old, new)
-    table = {**_MAIN, **(_NEWER if minor >= _NEVER_REBOOTS else _OLDER)}
+    immutable = read_once(old, new)
+    table = {**_MAIN, **(_SINCE_1_14 if minor >= _NO_AUTO_REBOOT_SINCE else _BEFORE_1_14)}
     # Talos loads added modules at once, but never unloads one or changes its parameters.
     modules = Impact.LIVE if all(module in _modules(new) for module in _modules(old)) else Impact.REBOOT
     table["machine.kernel"] = modules
     kinds = {**_KINDS, "KernelModuleConfig": modules}
 
     def impact(change: Change) -> Impact:
-        if change.path[-1] in ENCRYPTION_KEYS and not any(each.holds(change.place) for each in once):
-            return Impact.SERVICE  # it is new, or stands in a document
+        if change.path[-1] in ENCRYPTION_KEYS and not any(candidate.holds(change.place) for candidate in immutable):
+            return Impact.SERVICE  # the key is new, or has moved to a document
         kind = change.document.partition("/")[0]
         place = change.path if change.document == MAIN else field_of(kind, change.path)
         if upgrades and place == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
         if _is_registry_credential(change):
             # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
-            return Impact.SERVICE if minor >= _NEVER_REBOOTS else Impact.REBOOT
+            return Impact.SERVICE if minor >= _NO_AUTO_REBOOT_SINCE else Impact.REBOOT
         if change.document == MAIN:
-            return _nearest(table, change.path)
-        if field := next((each for each in once if each.holds(change.place)), None):
+            return _lookup(table, change.path)
+        if field := next((candidate for candidate in immutable if candidate.holds(change.place)), None):
             return Impact.REBOOT if field.path.endswith(".keys") else Impact.REINSTALL
         if change.path in _SIZE_LIMITS and (kind == "VolumeConfig" or change.document in old.keys() & new.keys()):
             return Impact.REBOOT if _volume_grows(change.document, old, new) else Impact.NOTHING
         default = Impact.SERVICE if kind in _RESTARTING_KINDS else Impact.LIVE
-        return kinds.get(kind, _nearest(table, place) if place else default)
+        return kinds.get(kind, _lookup(table, place) if place else default)
 
-    found = dict[str, Impact]()
+    impacts = dict[str, Impact]()
     for change in compare(old, new):
-        place, does = _place(change, old, new), impact(change)
-        found[place] = max(found.get(place, does), does, key=[*Impact].index)
-    return tuple(Effect(place, does) for place, does in found.items())
+        place, level = _display_path(change, old, new), impact(change)
+        impacts[place] = max(impacts.get(place, level), level, key=[*Impact].index)
+    return tuple(Effect(place, level) for place, level in impacts.items())
 
 
-def _place(change: Change, old: Documents, new: Documents) -> str:
-    """Where a change is told: of a document that is new or gone, in one line."""
+def _display_path(change: Change, old: Documents, new: Documents) -> str:
+    """Return the path to show for a change. A new or removed document is reported as a whole."""
     if change.document not in new:
-        return f"{change.document} is gone"
-    return written(change.document, _told(change.path)) if change.document in old else f"{change.document} is new"
+        return f"{change.document} is removed"
+    return written(change.document, _truncate(change.path)) if change.document in old else f"{change.document} is new"
 
 
 def effects_of(old_text: str, new_text: str, minor: int) -> tuple[Effect, ...]:
-    """The same of two texts."""
+    """Return the effects of the changes between two config texts."""
     sides = both(old_text, new_text)
     return effects(*sides, minor) if sides else ()
 
 
 def _release(installer: object) -> str:
-    """Extensions and version of an installer, wherever it comes from."""
+    """Return an installer's schematic and version, ignoring its registry."""
     return str(installer).rpartition("/")[2]
 
 
-def _nearest(table: _Table, path: Path) -> Impact:
-    """What the longest place in a table says that a path is in."""
+def _lookup(table: _Table, path: Path) -> Impact:
+    """Return the impact of the longest table entry that is a prefix of ``path``."""
     places = (".".join(map(str, path[:length])) for length in range(len(path), -1, -1))
     return next(table[place] for place in places if place in table)
 
 
-def _told(path: Path) -> Path:
-    """The beginning of a path, outside of lists."""
-    return tuple(takewhile(lambda part: isinstance(part, str), path))[:_DEEPEST]
+def _truncate(path: Path) -> Path:
+    """Return the leading keys of a path, up to the first list index."""
+    return tuple(takewhile(lambda part: isinstance(part, str), path))[:_MAX_PATH_DEPTH]
 
 
 def _modules(side: Documents) -> list[tuple[object, object]]:
@@ -200,7 +200,7 @@ def _is_registry_credential(change: Change) -> bool:
 
 
 def _volume_grows(title: str, old: Documents, new: Documents) -> bool:
-    """Tell whether an existing volume may get larger. Talos grows one only at boot, and never shrinks one.
+    """Return whether an existing volume may get larger. Talos grows one only at boot, and never shrinks one.
 
     Source: Talos v1.14.0-rc.1, controllers/block/volume_manager.go.
     """

@@ -1,4 +1,4 @@
-"""Who may open a connection to which port of a node: what the ingress firewall lets in."""
+"""The ingress firewall rules of a node: which subnets may connect to which ports."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -9,82 +9,84 @@ from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.settings import Firewall
 
 Subnets = tuple[IPv4Network | IPv6Network, ...]
-_OPEN = {
-    has_ipv6: Firewall.model_validate({"talosApi": everybody, "kubernetesApi": everybody})
-    for has_ipv6, everybody in ((False, ["0.0.0.0/0"]), (True, ["0.0.0.0/0", "::/0"]))
+_ALLOW_ALL = {
+    has_ipv6: Firewall.model_validate({"talosApi": anywhere, "kubernetesApi": anywhere})
+    for has_ipv6, anywhere in ((False, ["0.0.0.0/0"]), (True, ["0.0.0.0/0", "::/0"]))
 }
-"""Who reaches the APIs where the topology does not say, by whether nodes have IPv6."""
+"""The API access used when the stack has no firewall, keyed by whether nodes have IPv6."""
 
 
 @dataclass(frozen=True)
 class Opening:
-    """Ports that some subnets reach."""
+    """A set of ports, and the subnets that may reach them."""
 
     name: str
     ports: tuple[int | str, ...]
     subnets: Subnets
     protocol: Literal["tcp", "udp", "ipip"] = "tcp"
-    """The last one has no ports."""
+    """The ipip protocol has no ports."""
 
 
 @dataclass(frozen=True)
 class Ingress:
-    """The openings of a node. The ports are Talos's and Kubernetes's own."""
+    """The inbound traffic that a node needs. The ports are the standard ones of Talos and Kubernetes."""
 
     topology: Topology
     node: Node
 
     @property
     def rules(self) -> tuple[Opening, ...]:
-        """What the firewall of the node lets in; nothing without a firewall in the topology."""
+        """The node's firewall rules. Empty if the stack has no firewall."""
         return self.openings if self.topology.firewall else ()
 
     @property
     def openings(self) -> tuple[Opening, ...]:
-        """One for each service of the node."""
-        return (*self._of_every_node(), *(self._of_control_planes() if self.node.is_controlplane else ()))
+        """One entry for each service on the node, whether or not the stack has a firewall."""
+        return (*self._common_services(), *(self._control_plane_services() if self.node.is_controlplane else ()))
 
     @property
     def _firewall(self) -> Firewall:
-        return self.topology.firewall or _OPEN[any(network.version == 6 for network in self.topology.network.nodes)]
+        return (
+            self.topology.firewall or _ALLOW_ALL[any(network.version == 6 for network in self.topology.network.nodes)]
+        )
 
-    def _of_every_node(self) -> Iterator[Opening]:
+    def _common_services(self) -> Iterator[Opening]:
         network, firewall = self.topology.network, self._firewall
-        # The nodes, because control planes relay calls, and operators.
-        yield Opening("talos-api", (50000,), _once(network.nodes, firewall.talos_api))
-        # The nodes, pods such as metrics-server, and monitoring outside.
-        yield Opening("kubelet", (10250,), _once(network.nodes, network.pod_subnets, firewall.kubelet))
-        yield from self._of_pods()
+        # Operators, and the nodes, because control plane nodes proxy API calls.
+        yield Opening("talos-api", (50000,), _unique(network.nodes, firewall.talos_api))
+        # The nodes, pods such as metrics-server, and external monitoring.
+        yield Opening("kubelet", (10250,), _unique(network.nodes, network.pod_subnets, firewall.kubelet))
+        yield from self._pod_network()
 
-    def _of_pods(self) -> Iterator[Opening]:
-        """Packets between pods of two nodes come from a node."""
-        network, nodes = self.topology.network, _once(self.topology.network.nodes)
-        if own := network.cni_ports:
-            if own.tcp:
-                yield Opening("pod-network-tcp", own.tcp, nodes)
-            if own.udp:
-                yield Opening("pod-network-udp", own.udp, nodes, "udp")
-            if own.ipip:
+    def _pod_network(self) -> Iterator[Opening]:
+        """Yield the CNI ports. Traffic between pods on different nodes comes from a node address."""
+        network, nodes = self.topology.network, _unique(self.topology.network.nodes)
+        if cni_ports := network.cni_ports:
+            if cni_ports.tcp:
+                yield Opening("pod-network-tcp", cni_ports.tcp, nodes)
+            if cni_ports.udp:
+                yield Opening("pod-network-udp", cni_ports.udp, nodes, "udp")
+            if cni_ports.ipip:
                 yield Opening("pod-network-ipip", (), nodes, "ipip")
         elif network.cni == "flannel":
             yield Opening("pod-network-vxlan", (4789,), nodes, "udp")
-        else:  # Without a CNI of Talos's: the VXLAN, health checks and Hubble of Cilium.
+        else:  # With cni: none, assume Cilium: VXLAN, health checks and Hubble.
             yield Opening("pod-network-vxlan", (8472,), nodes, "udp")
             yield Opening("pod-network-health", (4240, 4244), nodes)
 
-    def _of_control_planes(self) -> Iterator[Opening]:
+    def _control_plane_services(self) -> Iterator[Opening]:
         topology, network, firewall = self.topology, self.topology.network, self._firewall
-        # Workers ask control planes for their certificates.
-        yield Opening("trustd", (50001,), _once(network.nodes))
-        # One that retires, and one of kubeadm's, is a member until it has left.
+        # Workers request their certificates from the control plane nodes.
+        yield Opening("trustd", (50001,), _unique(network.nodes))
+        # Retiring nodes and kubeadm control plane nodes are etcd members until they are removed.
         members = [node.address for node in (*topology.controlplanes, *topology.retiring) if node.is_controlplane]
         members += [node.address for node in topology.move.control_planes] if topology.move else []
-        yield Opening("etcd", ("2379-2380",), _once(map(ip_network, members)))
-        # The nodes, pods, the load balancers, and whoever comes without them.
+        yield Opening("etcd", ("2379-2380",), _unique(map(ip_network, members)))
+        # The nodes, pods, the load balancers, and clients that connect directly.
         balancers = [ip_network(address) for address in topology.api_server.load_balancers]
-        clients = _once(network.nodes, network.pod_subnets, balancers, firewall.kubernetes_api)
+        clients = _unique(network.nodes, network.pod_subnets, balancers, firewall.kubernetes_api)
         yield Opening("kubernetes-api", (6443,), clients)
 
 
-def _once(*subnets: Iterable[IPv4Network | IPv6Network]) -> Subnets:
-    return tuple(dict.fromkeys(subnet for each in subnets for subnet in each))
+def _unique(*subnets: Iterable[IPv4Network | IPv6Network]) -> Subnets:
+    return tuple(dict.fromkeys(subnet for group in subnets for subnet in group))

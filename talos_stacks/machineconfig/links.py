@@ -1,4 +1,4 @@
-"""Links of the stack file in Talos's words: as interfaces of machine.network, or in documents."""
+"""Convert the stack file's links to Talos config, as machine.network.interfaces entries or as documents."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -8,14 +8,14 @@ from talos_stacks.topology import Node
 from talos_stacks.topology.extra_links import Addressed, OtherLink, SelectedPort
 from talos_stacks.topology.link import Bond, vlan_name
 
-_BEHIND = 2048
-"""The metric of a default route that comes by DHCP: Talos gives the node's own 1024."""
+_DHCP_ROUTE_METRIC = 2048
+"""The metric of a default route from DHCP. It ranks below the node's own default route, which has 1024."""
 _SELECTORS = {"mac": "hardwareAddr", "bus_path": "busPath", "driver": "driver"}
-_IN_CEL = {"mac": "mac(link.hardware_addr)", "bus_path": "link.bus_path", "driver": "link.driver"}
+_CEL_FIELDS = {"mac": "mac(link.hardware_addr)", "bus_path": "link.bus_path", "driver": "link.driver"}
 
 
 def ports_of(bond: Bond, prefix: str = "port") -> list[dict[str, str]]:
-    """The ports of a bond: a name for each, and what selects it, in CEL."""
+    """Return a generated name and a CEL selector for each member of a bond."""
     return [
         {"name": f"{prefix}{number}", "selector": f"link.bus_path == {json.dumps(port)}"}
         for number, port in enumerate(bond.members)
@@ -23,22 +23,22 @@ def ports_of(bond: Bond, prefix: str = "port") -> list[dict[str, str]]:
 
 
 def options_of(bond: Bond, ports: list[dict[str, str]] | None = None) -> dict[str, object]:
-    """The options of a bond by Talos's names; those of a document, where the ``ports`` are links."""
+    """Return a bond's options under Talos's names. With ``ports``, use the BondConfig document format."""
     options: dict[str, object] = bond.model_dump(by_alias=True, exclude_none=True, exclude={"members"})
     if ports is None:
         return options
     mode = options.pop("mode")
-    defaults = {"updelay": 0, "downdelay": 0}  # the kernel's
+    defaults = {"updelay": 0, "downdelay": 0}  # the kernel defaults
     return {"links": [port["name"] for port in ports], "bondMode": mode, **options, **defaults}
 
 
 def interfaces(node: Node) -> list[dict[str, Any]]:
-    """Return the other links of a node as machine.network.interfaces has them."""
+    """Return a node's additional links as machine.network.interfaces entries."""
     return [_interface(name, link) for name, link in node.other_links.items()]
 
 
 def _interface(name: str, link: OtherLink) -> dict[str, Any]:
-    port = {_SELECTORS[key]: value for key, value in _selected(link.port)} if link.port else {}
+    port = {_SELECTORS[key]: value for key, value in _selector_terms(link.port)} if link.port else {}
     bond, bridge = link.bond, link.bridge
     vlans = [{"vlanId": vlan.id, **_fields(vlan)} for vlan in link.vlans]
     return {
@@ -55,27 +55,29 @@ def _with_selectors(bond: Bond) -> dict[str, object]:
     return {"deviceSelectors": [{"busPath": port} for port in bond.members], **options_of(bond)}
 
 
-def _fields(of: Addressed) -> dict[str, Any]:
-    """What a link and a VLAN have in common."""
-    dhcp = {"dhcp": True, "dhcpOptions": {"routeMetric": _BEHIND}} if of.dhcp else {}
-    routes = [{"network": str(route.to), "gateway": str(route.via)} for route in of.routes]
+def _fields(link: Addressed) -> dict[str, Any]:
+    """Return the v1alpha1 fields that links and VLANs have in common."""
+    dhcp = {"dhcp": True, "dhcpOptions": {"routeMetric": _DHCP_ROUTE_METRIC}} if link.dhcp else {}
+    routes = [{"network": str(route.to), "gateway": str(route.via)} for route in link.routes]
     return {
-        **({"mtu": of.mtu} if of.mtu else {}),
+        **({"mtu": link.mtu} if link.mtu else {}),
         **dhcp,
-        **({"addresses": [*map(str, of.addresses)]} if of.addresses else {}),
+        **({"addresses": [*map(str, link.addresses)]} if link.addresses else {}),
         **({"routes": routes} if routes else {}),
     }
 
 
-def documents(node: Node, own: str | None) -> Iterator[dict[str, Any]]:
-    """Yield the documents of a node's other links. Its ``own`` is described elsewhere, but for further VLANs."""
+def documents(node: Node, primary: str | None) -> Iterator[dict[str, Any]]:
+    """Yield the documents for a node's additional links. For the ``primary`` link, yield only its extra VLANs."""
     for name, link in node.other_links.items():
         if link.port:
-            match = " && ".join(f"{_IN_CEL[key]} == {json.dumps(value)}" for key, value in _selected(link.port))
+            match = " && ".join(
+                f"{_CEL_FIELDS[key]} == {json.dumps(value)}" for key, value in _selector_terms(link.port)
+            )
             yield _alias(name, match)
         ports = ports_of(link.bond, f"{name}-port") if link.bond else []
         yield from (_alias(port["name"], port["selector"]) for port in ports)
-        if name != own:
+        if name != primary:
             kind, options = _kind(link, ports)
             yield from _document({"kind": kind, "name": name, **options}, link)
         for vlan in link.vlans:
@@ -95,19 +97,19 @@ def _kind(link: OtherLink, ports: list[dict[str, str]]) -> tuple[str, dict[str, 
     return "DummyLinkConfig" if link.dummy else "LinkConfig", {}
 
 
-def _document(head: Mapping[str, Any], of: Addressed) -> Iterator[dict[str, Any]]:
-    routes = [{"destination": str(route.to), "gateway": str(route.via)} for route in of.routes]
+def _document(head: Mapping[str, Any], link: Addressed) -> Iterator[dict[str, Any]]:
+    routes = [{"destination": str(route.to), "gateway": str(route.via)} for route in link.routes]
     yield {
         **head,
-        **({"mtu": of.mtu} if of.mtu else {}),
-        **({"addresses": [{"address": str(each)} for each in of.addresses]} if of.addresses else {}),
+        **({"mtu": link.mtu} if link.mtu else {}),
+        **({"addresses": [{"address": str(address)} for address in link.addresses]} if link.addresses else {}),
         **({"routes": routes} if routes else {}),
     }
-    if of.dhcp:
-        yield {"kind": "DHCPv4Config", "name": head["name"], "routeMetric": _BEHIND}
+    if link.dhcp:
+        yield {"kind": "DHCPv4Config", "name": head["name"], "routeMetric": _DHCP_ROUTE_METRIC}
 
 
-def _selected(port: SelectedPort) -> Iterator[tuple[str, str]]:
-    """What selects a port; Talos writes hardware addresses in small letters, and compares them as text."""
-    given = ((key, value) for key, value in port if value is not None)
-    return ((key, value.lower() if key == "mac" else value) for key, value in given)
+def _selector_terms(port: SelectedPort) -> Iterator[tuple[str, str]]:
+    """Yield a port's selector terms. MAC addresses are lowercased, because Talos compares them as text."""
+    terms = ((key, value) for key, value in port if value is not None)
+    return ((key, value.lower() if key == "mac" else value) for key, value in terms)

@@ -1,8 +1,8 @@
-"""Places in a machine configuration, as people write them: `machine.network.interfaces[0].addresses`.
+"""Paths in a machine config, in the form that users write: ``machine.network.interfaces[0].addresses``.
 
-A document with a kind goes in front, with a colon: `UserVolumeConfig/local:provisioning.minSize`. Without one the
-main document is meant. A key with a dot or a bracket in it can be put in brackets, as in
-`machine.sysctls["net.core.somaxconn"]`.
+A path in a document with a kind starts with the document's title and a colon, as in
+``UserVolumeConfig/local:provisioning.minSize``. A path without one is in the main document. A key that contains a dot
+or a bracket can be put in brackets, as in ``machine.sysctls["net.core.somaxconn"]``.
 """
 
 import difflib
@@ -15,18 +15,18 @@ from talos_stacks.findings import Path
 from talos_stacks.machinery import fields
 
 MAIN = "v1alpha1"
-"""The title of the document without a kind."""
+"""The title of the main document, which has no kind."""
 Documents = Mapping[str, Any]
-"""Plain values by the document's title."""
+"""A parsed config: plain values by document title."""
 
 
 def written(title: str, path: Path) -> str:
-    """A place as people write it."""
+    """Format a document title and a path for display."""
     text = ""
     for part in path:
         if isinstance(part, int):
             text += f"[{part}]"
-        elif not part or any(sign in part for sign in ".[]:\"' "):
+        elif not part or any(char in part for char in ".[]:\"' "):
             text += f"[{json.dumps(part)}]"
         else:
             text += f".{part}"
@@ -37,7 +37,7 @@ def written(title: str, path: Path) -> str:
 
 
 def title_of(values: Mapping[str, Any]) -> str:
-    """The title of a document by its values: `v1alpha1`, `HostnameConfig`, `UserVolumeConfig/local`."""
+    """Return a document's title, such as ``v1alpha1``, ``HostnameConfig`` or ``UserVolumeConfig/local``."""
     kind, name = values.get("kind"), values.get("name")
     if not isinstance(kind, str) or not kind:
         return MAIN
@@ -45,36 +45,36 @@ def title_of(values: Mapping[str, Any]) -> str:
 
 
 def placed(field: Path, titles: Iterable[str]) -> tuple[str, Path]:
-    """Where a field of the main document is said, among documents with some titles."""
+    """Return the title and path that hold a v1alpha1 field, in a config that has documents with these titles."""
     kinds = {title.partition("/")[0]: title for title in titles}
     return next(((kinds[kind], path) for kind, path in fields.places_of(field) if kind in kinds), (MAIN, field))
 
 
 def in_fields(documents: Documents) -> Mapping[str, Any]:
-    """The main document with what others say that Talos 1.14 has for its fields."""
+    """Return the main document, with the settings from Talos 1.14 documents mapped back to their v1alpha1 fields."""
     others = ((title.partition("/")[0], values) for title, values in documents.items() if title != MAIN)
     return fields.in_fields(documents.get(MAIN, {}), others)
 
 
 def find(documents: Documents, text: str) -> tuple[str, Path] | None:
-    """The document and the path that a text means, or None if there is no such place."""
-    wanted = bare(text)
-    return next((place for place in places(documents) if bare(written(*place)) == wanted), None)
+    """Return the document title and path that a text refers to, or None if the config has no such path."""
+    normalized = bare(text)
+    return next((place for place in places(documents) if bare(written(*place)) == normalized), None)
 
 
 def bare(text: str) -> str:
-    """A place without brackets and quotes, in which all ways to write it are one."""
+    """Normalize a path's text by removing brackets and quotes, so that all spellings are equal."""
     return re.sub(r"[\[\].\"']+", ".", text.removeprefix(f"{MAIN}:")).strip(".:")
 
 
 def places(documents: Documents) -> Iterator[tuple[str, Path]]:
-    """Every place, the documents themselves included."""
+    """Yield the title and path of every value, including the documents themselves."""
     for title, values in documents.items():
         yield from ((title, path) for path in _places(values, ()))
 
 
 def near(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
-    """Places that are written almost like a text, the nearest first."""
+    """Return the paths that are most similar to a text, best first."""
     known = dict.fromkeys(also)
     known |= dict.fromkeys(written(*place) for place in places(documents))
     tail = text.rpartition(":")[2].rpartition(".")[2]
@@ -84,7 +84,7 @@ def near(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]
 
 
 def value_at(values: Any, path: Path) -> Any:
-    """The value at a path; raises LookupError."""
+    """Return the value at a path, or raise LookupError."""
     for part in path:
         fits = isinstance(values, list) if isinstance(part, int) else isinstance(values, dict)
         if not fits:
@@ -94,7 +94,7 @@ def value_at(values: Any, path: Path) -> Any:
 
 
 def all_at(values: Any, *steps: str) -> Iterator[tuple[Path, Any]]:
-    """Every value at a place with its path, but for null; the step `*` is any key of a map and any entry of a list."""
+    """Yield the path and value of each non-null match. The step ``*`` matches any map key or list index."""
     if not steps and values is not None:
         yield (), values
     for part, item in _children(values) if steps else ():
@@ -103,7 +103,7 @@ def all_at(values: Any, *steps: str) -> Iterator[tuple[Path, Any]]:
 
 
 def leaves(values: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
-    """Every scalar and every empty list or map, in their order."""
+    """Yield every scalar, empty list and empty map with its path, in order."""
     if isinstance(values, dict) and values:
         for key, item in values.items():
             yield from leaves(item, (*path, key))

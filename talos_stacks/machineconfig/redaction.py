@@ -1,11 +1,11 @@
-"""What may be shown of a configuration; all else is compared and stays unseen.
+"""Redact machine configs for display. Redacted values can still be compared.
 
-Of what the files say, everything may be shown but what they ask for as a secret, and what is in clear and is one by
-its place or its looks. Placeholders tell exactly what was asked for, because a template cannot change one.
+In a config rendered from files, everything is shown except secret references, and plaintext that is a secret by its
+path or format. Placeholders identify the references exactly, because a template cannot modify one.
 
-Of what a machine runs with, nobody knows where it came from: a patch or a secret that is gone. So of that, only public
-places are shown: fields that hold numbers, flags, addresses, sizes or one of a few words by Talos's structure tables,
-and some more whose text the topology or the kernel decides. Text that the files say too is shown as well.
+In a config read from a node, the source of a value is unknown: it may be a patch or a secret that no longer exists.
+Only public fields are shown: numbers, booleans, addresses, sizes and enums according to Talos's schema, and some
+strings that the topology or the kernel determines. A string that also appears in the rendered config is shown too.
 """
 
 import re
@@ -33,41 +33,41 @@ IN_BUNDLE: dict[tuple[str, ...], str] = {
     ("cluster", "aescbcEncryptionSecret"): "secrets.aescbcencryptionsecret",
     ("cluster", "etcd", "ca"): "certs.etcd",
 }
-"""Places of machine secrets, and where a secrets.yaml has each. Accepted CAs are none: they come on top of the own."""
+"""The config paths of machine secrets, with their keys in secrets.yaml. Accepted CAs are additional and not secret."""
 
 Place = tuple[str, Path]
-"""A document's title and a path in it: of a value, or of a map or document that is redacted as a whole."""
+"""A document title and a path. It refers to a value, or to a map or document that is redacted as a whole."""
 
-_KEYS = frozenset(("key", "auth", "token", "secret", "psk"))
-_WORD = r"secret|(?<!by)pass(?:word|wd|phrase)?(?![a-z])|token|credential|private[-_.]?key|preshared|api[-_.]?key"
-_WORDS = re.compile(_WORD, re.I)
-_BRANCHES = frozenset(("auth", "environment"))
-"""Keys below which everything is hidden."""
-_VARIABLE = ["env", "value"]
-"""The keys of a variable of a pod, whose name stands beside it."""
-_NAMED = frozenset(
+_SECRET_KEYS = frozenset(("key", "auth", "token", "secret", "psk"))
+_KEYWORD = r"secret|(?<!by)pass(?:word|wd|phrase)?(?![a-z])|token|credential|private[-_.]?key|preshared|api[-_.]?key"
+_SENSITIVE_KEY = re.compile(_KEYWORD, re.I)
+_SECRET_SECTIONS = frozenset(("auth", "environment"))
+"""Keys under which everything is hidden."""
+_POD_ENV_VALUE = ["env", "value"]
+"""The last keys in the path of a pod's environment variable value, whose name is a sibling."""
+_ALWAYS_SECRET_KEYS = frozenset(
     ("auth", "authorization", "identitytoken", "passphrase", "password", "presharedkey", "privatekey", "psk")
 )
-"""Keys of Talos, in small letters, whose text is a secret whatever it looks like."""
+"""Lowercase Talos keys whose value is always a secret."""
 _IDENTITY = ("clientIdentity", "key")
-_LOOKS = (
+_SECRET_PATTERNS = (
     re.compile(r"-----BEGIN |AGE-SECRET-KEY-"),
     re.compile(r"://[^/@\s]+@"),
     re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b"),
-    re.compile(rf"(?:{_WORD})[\w.-]*[\"']?\s*[:=]\s*\S", re.I),
+    re.compile(rf"(?:{_KEYWORD})[\w.-]*[\"']?\s*[:=]\s*\S", re.I),
 )
-"""A PEM, an age identity, a user in an address, a token of kubeadm, a secret with its name inside a text."""
+"""A PEM block, an age identity, URL credentials, a kubeadm token, and a secret assigned to its name in a text."""
 _REFERENCE = re.compile(
-    rf"(?:{_WORD})[\w.-]*?(?:(?:ref|name|namespace)[\"']?\s*:|[\"']?\s*:[ \t]*(?:$|[{{\[]|[\"']?(?:true|false)\b))",
+    rf"(?:{_KEYWORD})[\w.-]*?(?:(?:ref|name|namespace)[\"']?\s*:|[\"']?\s*:[ \t]*(?:$|[{{\[]|[\"']?(?:true|false)\b))",
     re.IGNORECASE | re.MULTILINE,
 )
-"""In a manifest of Kubernetes: a key that names a Secret, has more below it or is a flag, and so is none itself."""
+"""A key in a Kubernetes manifest that is not itself a secret: a Secret reference, a nested section or a boolean."""
 _DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
-_LEAST = 4
-"""Characters of a secret that is looked for in other text: less is in everything."""
-_FREE = frozenset(("string", "arg", "base64", "cel", "url"))
-"""Scalars of the structure tables that take any text."""
+_MIN_MATCH_LENGTH = 4
+"""The minimum length of a secret to search for in other text. Shorter ones would match everywhere."""
+_FREE_TEXT_TYPES = frozenset(("string", "arg", "base64", "cel", "url"))
+"""The scalar types that accept arbitrary text."""
 _PUBLIC_TEXTS = """
     machine.type machine.install.disk machine.install.image machine.install.diskSelector.busPath
     machine.install.diskSelector.type machine.kubelet.image machine.kubelet.nodeIP.validSubnets.*
@@ -83,41 +83,39 @@ _PUBLIC_TEXTS = """
     cluster.network.serviceSubnets.* cluster.network.cni.name cluster.proxy.mode cluster.proxy.image
     cluster.etcd.image cluster.etcd.advertisedSubnets.* cluster.etcd.listenSubnets.*
     cluster.apiServer.image cluster.controllerManager.image cluster.scheduler.image"""
-"""Text in the main document whose form Talos, the topology or the kernel decides."""
+"""The strings in the main document whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
-_OF_EVERY_DOCUMENT = frozenset(("apiVersion", "kind", "name", "hostname"))
+_PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))
 
 
 @dataclass(frozen=True, eq=False)
 class Redacted:
-    """A value that is compared and not shown. `certain`: it is known to be secret, and not just not known."""
+    """A value that can be compared but is never shown. ``certain`` means known to be secret, not merely unknown."""
 
     value: Any = field(repr=False)
     certain: bool = True
 
     def __eq__(self, other: object) -> bool:
-        """Compare the values."""
         return bool(self.value == opened(other))
 
     def __hash__(self) -> int:
-        """Refuse: values of a configuration are no keys."""
-        raise TypeError("a redacted value is no key")
+        raise TypeError("a redacted value is not hashable")
 
     def __str__(self) -> str:
-        """Say why there is nothing to see."""
+        """Return the text that is shown instead of the value."""
         return "(secret)" if self.certain else "(not shown)"
 
 
 def opened(value: Any) -> Any:
-    """The value itself, for comparing it."""
+    """Unwrap a redacted value for comparison."""
     return value.value if isinstance(value, Redacted) else value
 
 
 def secret_places(documents: Documents, open_documents: Documents | None) -> frozenset[Place]:
-    """The places of what comes from a secret in a configuration from files.
+    """Return the paths whose values come from secrets, in a config rendered from files.
 
-    `open_documents` are the same with placeholders for all secrets; they may be the documents themselves. Where they
-    could not be made (None), everything may come from a secret.
+    ``open_documents`` is the same config with placeholders for all secrets, and may be ``documents`` itself. If it is
+    None because it could not be generated, every document is treated as secret.
     """
     if open_documents is None:
         return frozenset((title, ()) for title in documents)
@@ -125,165 +123,175 @@ def secret_places(documents: Documents, open_documents: Documents | None) -> fro
 
 
 def _places(documents: Documents, others: Documents, is_secret: Callable[[str], bool]) -> frozenset[Place]:
-    found: set[Place] = set()
+    places: set[Place] = set()
     for title, values in documents.items():
         if is_secret(title):
-            found.add((title, ()))
+            places.add((title, ()))
         else:
-            found.update((title, path) for path in _from_secrets((), values, others.get(title, MISSING), is_secret))
-    return frozenset(found)
+            places.update((title, path) for path in _secret_paths((), values, others.get(title, MISSING), is_secret))
+    return frozenset(places)
 
 
 def marked_places(documents: Documents) -> frozenset[Place]:
-    """The same of a configuration that was written with a mark in the place of each secret."""
+    """Return the paths of the secrets in a config that has a marker in place of each one."""
     return _places(documents, documents, holds_mark)
 
 
 def of_files(documents: Documents, places: Collection[Place]) -> Documents:
-    """A configuration from files as it may be shown; `places` are those of its secrets."""
-    clear = ((title, path) for title, path, value in _all(documents) if looks_secret(path, value))
-    return _redacted(documents, dict.fromkeys((*places, *clear), True))
+    """Redact a config rendered from files. ``places`` holds the paths of its secrets."""
+    plaintext = ((title, path) for title, path, value in _all_values(documents) if looks_secret(path, value))
+    return _redacted(documents, dict.fromkeys((*places, *plaintext), True))
 
 
 def of_machine(live: Documents, ours: Documents, known: Iterable[str] = ()) -> Documents:
-    """What a machine runs with as it may be shown; `ours` is what it would get, redacted, `known` the stack's secrets.
+    """Redact a config read from a node. ``ours`` is the redacted desired config, and ``known`` the stack's secrets.
 
-    Beside a secret of ours nothing of the machine's is shown, in a list neither.
+    Where the desired config has a secret, the node's value is hidden too, at any index of the same list.
     """
-    holds = _Known(known)
-    machine = _Machine(ours, holds)
+    matches_secret = _SecretMatcher(known)
+    classifier = _LiveClassifier(ours, matches_secret)
     places: dict[Place, bool] = {}
-    for title, path, value in _all(live):
-        judged = machine.judge(title, path, value)
-        if judged is not None:
-            place, certain = judged
+    for title, path, value in _all_values(live):
+        verdict = classifier.classify(title, path, value)
+        if verdict is not None:
+            place, certain = verdict
             places[place] = certain
     return _redacted(live, places)
 
 
-class _Known:
-    """Tells whether a text holds one of some secrets, or is a part of one."""
+class _SecretMatcher:
+    """Tests whether a text contains a known secret, or is part of one."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        self._secrets = {secret for secret in secrets if len(secret) >= _LEAST}
+        self._secrets = {secret for secret in secrets if len(secret) >= _MIN_MATCH_LENGTH}
 
     def __call__(self, value: object) -> bool:
         text = str(value)
-        return any(each in text or (len(text) >= _LEAST and text in each) for each in self._secrets)
+        return any(secret in text or (len(text) >= _MIN_MATCH_LENGTH and text in secret) for secret in self._secrets)
 
 
-class _Machine:
-    """Judges the values of a machine beside what it would get."""
+class _LiveClassifier:
+    """Decides which values of a node's config to redact, by comparing them with the desired config."""
 
-    def __init__(self, ours: Documents, holds: Callable[[object], bool]) -> None:
-        self._holds = holds
-        everything = [*_all(ours)]
+    def __init__(self, ours: Documents, matches_secret: Callable[[object], bool]) -> None:
+        self._matches_secret = matches_secret
+        everything = [*_all_values(ours)]
         secret = {(title, general(path)) for title, path, value in everything if isinstance(value, Redacted)}
         self._secret = secret
-        self._around = {(title, path[:length]) for title, path in secret for length in range(len(path) + 1)}
-        self._said = {value for _, _, value in everything if isinstance(value, str)}
-        self._places = {(title, general(path[:at])) for title, path, _ in everything for at in range(len(path) + 1)}
+        self._secret_parents = {(title, path[:length]) for title, path in secret for length in range(len(path) + 1)}
+        self._desired_strings = {value for _, _, value in everything if isinstance(value, str)}
+        self._places = {
+            (title, general(path[:depth])) for title, path, _ in everything for depth in range(len(path) + 1)
+        }
         self._kinds = {kind_of(title) for title, values in ours.items() if isinstance(values, Redacted)}
 
-    def judge(self, title: str, path: Path, value: Any) -> tuple[Place, bool] | None:
-        """The place to redact, and whether it is known to be secret; None for what may be shown."""
+    def classify(self, title: str, path: Path, value: Any) -> tuple[Place, bool] | None:
+        """Return the path to redact and whether it is known to be secret, or None if the value may be shown."""
         kind, _, name = title.partition("/")
-        if (title, ()) not in self._places and (kind in self._kinds or self._holds(name)):
+        if (title, ()) not in self._places and (kind in self._kinds or self._matches_secret(name)):
             return (title, ()), True
-        for at, part in enumerate(path):
-            is_new = isinstance(part, str) and (title, general(path[: at + 1])) not in self._places
-            if is_new and self._holds(part):  # a secret is the key: the map is redacted as a whole
-                return (title, path[:at]), True
-        if self._is_beside_a_secret(title, general(path)) or looks_secret(path, value):
+        for depth, part in enumerate(path):
+            is_new = isinstance(part, str) and (title, general(path[: depth + 1])) not in self._places
+            if is_new and self._matches_secret(part):  # the key itself is a secret, so redact the whole map
+                return (title, path[:depth]), True
+        if self._overlaps_a_secret(title, general(path)) or looks_secret(path, value):
             return (title, path), True
-        if not isinstance(value, str | int | float) or isinstance(value, bool) or value in self._said:
+        if not isinstance(value, str | int | float) or isinstance(value, bool) or value in self._desired_strings:
             return None
-        if self._holds(value):
+        if self._matches_secret(value):
             return (title, path), True
         return None if is_public(title, general(path)) else ((title, path), False)
 
-    def _is_beside_a_secret(self, title: str, place: Path) -> bool:
-        return (title, place) in self._around or any((title, place[:at]) in self._secret for at in range(len(place)))
+    def _overlaps_a_secret(self, title: str, place: Path) -> bool:
+        return (title, place) in self._secret_parents or any(
+            (title, place[:depth]) in self._secret for depth in range(len(place))
+        )
 
 
 @lru_cache(maxsize=4096)
 def is_public(title: str, path: Path) -> bool:
-    """Whether a place never holds a secret; list entries in `path` are `*`."""
+    """Return whether a path never holds a secret. List indexes in ``path`` must be ``*``."""
     main = title == MAIN
-    if (main and path in _PUBLIC) or (not main and len(path) == 1 and path[0] in _OF_EVERY_DOCUMENT):
+    if (main and path in _PUBLIC) or (not main and len(path) == 1 and path[0] in _PUBLIC_DOCUMENT_KEYS):
         return True
     kind: Type | None = V1ALPHA1 if main else DOCUMENTS.get(kind_of(title))
     for part in path:
         kind = type_below(kind, part)
-    return isinstance(kind, Scalar) and kind.name not in _FREE
+    return isinstance(kind, Scalar) and kind.name not in _FREE_TEXT_TYPES
 
 
 def looks_secret(path: Path, value: object) -> bool:
-    """Whether a value in clear is not to be shown: its place is one for secrets, or it looks like one."""
+    """Return whether a plaintext value must be hidden, because of its path or because it looks like a secret."""
     keys = [part for part in path if isinstance(part, str)]
     last = keys[-1] if keys else ""
-    if is_machines(path) or last in _KEYS or _WORDS.search(last) or _BRANCHES & set(keys) or keys[-2:] == _VARIABLE:
+    if (
+        is_machines(path)
+        or last in _SECRET_KEYS
+        or _SENSITIVE_KEY.search(last)
+        or _SECRET_SECTIONS & set(keys)
+        or keys[-2:] == _POD_ENV_VALUE
+    ):
         return True
     if isinstance(value, dict):
         return any(looks_secret((key,), item) for key, item in value.items())
     if isinstance(value, list):
         return any(looks_secret((), item) for item in value)
-    return isinstance(value, str) and _looks_like_one(value)
+    return isinstance(value, str) and _has_secret_format(value)
 
 
 def looks_secret_in_a_manifest(text: str) -> bool:
-    """The same of a whole manifest of Kubernetes, nearly all of which speak of Secrets and tokens."""
-    return _looks_like_one(_REFERENCE.sub("", text))
+    """Return whether a Kubernetes manifest seems to contain a secret. Mere references to Secrets do not count."""
+    return _has_secret_format(_REFERENCE.sub("", text))
 
 
 def is_machines(path: Path) -> bool:
-    """Whether a place of the main document is that of a machine secret, or in it."""
+    """Return whether a path in the main document is at or inside a machine secret."""
     return any(path[: len(place)] == place for place in IN_BUNDLE)
 
 
 def is_named_secret(path: Path) -> bool:
-    """Whether the key alone says that a text is a secret; arguments of programs have keys that are not Talos's."""
+    """Return whether the key alone marks a value as a secret. Keys in extraArgs are not Talos's, and do not count."""
     keys = [part for part in path if isinstance(part, str)]
-    named = bool(keys) and (keys[-1].lower() in _NAMED or tuple(keys[-2:]) == _IDENTITY)
+    named = bool(keys) and (keys[-1].lower() in _ALWAYS_SECRET_KEYS or tuple(keys[-2:]) == _IDENTITY)
     return named and "extraArgs" not in keys
 
 
 def kind_of(title: str) -> str:
-    """A document's title without its name."""
+    """Return the kind in a document title."""
     return title.partition("/")[0]
 
 
 def general(path: Path) -> Path:
-    """A path without the numbers of list entries: entries move."""
+    """Replace the list indexes in a path with ``*``, because entries can move."""
     return tuple("*" if isinstance(part, int) else part for part in path)
 
 
-def _all(documents: Documents) -> Iterator[tuple[str, Path, Any]]:
+def _all_values(documents: Documents) -> Iterator[tuple[str, Path, Any]]:
     for title, values in documents.items():
         for path, value in leaves(values):
             yield title, path, value
 
 
-def _from_secrets(path: Path, value: Any, other: Any, is_secret: Callable[[str], bool]) -> Iterator[Path]:
+def _secret_paths(path: Path, value: Any, other: Any, is_secret: Callable[[str], bool]) -> Iterator[Path]:
     if isinstance(value, dict) and value:
         if not isinstance(other, dict) or value.keys() - other.keys() or any(map(is_secret, value)):
-            yield path  # keys that are not the same are secrets themselves
+            yield path  # a key that differs is itself a secret
             return
         for key, item in value.items():
-            yield from _from_secrets((*path, key), item, other[key], is_secret)
+            yield from _secret_paths((*path, key), item, other[key], is_secret)
     elif isinstance(value, list) and value:
         for index, item in enumerate(value):
-            there = other[index] if isinstance(other, list) and index < len(other) else MISSING
-            yield from _from_secrets((*path, index), item, there, is_secret)
+            counterpart = other[index] if isinstance(other, list) and index < len(other) else MISSING
+            yield from _secret_paths((*path, index), item, counterpart, is_secret)
     elif type(other) is not type(value) or other != value or (isinstance(value, str) and is_secret(value)):
         yield path
 
 
 def _redacted(documents: Documents, places: Mapping[Place, bool]) -> Documents:
-    """The documents with values at some places redacted. A document that is redacted loses its name too."""
+    """Return the documents with the values at ``places`` redacted. A fully redacted document also loses its name."""
     shown: dict[str, Any] = {}
     for title, values in documents.items():
-        below = {path: sure for (at, path), sure in places.items() if at == title}
+        below = {path: certain for (document, path), certain in places.items() if document == title}
         name = f"{kind_of(title)}/(secret {len(shown)})" if () in below and title != MAIN else title
         shown[name] = _redacted_below((), values, below) if below else values
     return shown
@@ -299,13 +307,13 @@ def _redacted_below(path: Path, value: Any, places: Mapping[Path, bool]) -> Any:
     return value
 
 
-def _looks_like_one(text: str) -> bool:
-    if any(form.search(text) for form in _LOOKS):
+def _has_secret_format(text: str) -> bool:
+    if any(pattern.search(text) for pattern in _SECRET_PATTERNS):
         return True
-    return any(_is_encoded(found.group()) for found in _ENCODED.finditer(_DIGEST.sub("", text)))
+    return any(_is_encoded(match.group()) for match in _ENCODED.finditer(_DIGEST.sub("", text)))
 
 
 def _is_encoded(run: str) -> bool:
-    """Tell base64 from paths and names, which people need to read: its case changes all the time."""
+    """Distinguish base64 from paths and names, which users need to see, by how often the character class changes."""
     kinds = ["0" if c.isdigit() else "A" if c.isupper() else "a" for c in run if c.isalnum()]
     return sum(left != right for left, right in pairwise(kinds)) > len(run) // 3

@@ -1,4 +1,4 @@
-"""What the Image Factory calls things: schematic ids, installer references and disk images, without asking it."""
+"""Compute Image Factory schematic IDs, installer references and disk image URLs without contacting the factory."""
 
 import hashlib
 from dataclasses import dataclass
@@ -10,9 +10,9 @@ from talos_stacks.topology.settings import Overlay
 
 ARCHITECTURE = "amd64"
 
-# What a platform can import as a disk, and the storage content type it files it under. A compressed image is left out
-# on purpose: Proxmox unpacks gz, lzo, zst and bz2 but not the factory's xz, and OpenStack and Scaleway store the
-# archive as it is.
+# The image formats that each platform can import, with the content type that it stores them as. Compressed images are
+# omitted on purpose: Proxmox unpacks gz, lzo, zst and bz2 but not the factory's xz, and OpenStack and Scaleway store
+# an archive without unpacking it.
 _DISK_FORMATS = {
     "nocloud": {"qcow2": "import", "raw": "import", "iso": "iso"},
     "openstack": {"qcow2": "qcow2", "raw": "raw"},
@@ -22,11 +22,11 @@ _DISK_FORMATS = {
 
 
 class UnknownFormatError(ValueError):
-    """A disk image format that the platform cannot take."""
+    """The platform cannot import this disk image format."""
 
 
 class Customization(Protocol):
-    """What of an image decides its schematic: `topology.Image` is one."""
+    """The image settings that determine a schematic. ``topology.Image`` implements it."""
 
     @property
     def overlay(self) -> Overlay | None: ...  # noqa: D102
@@ -38,11 +38,10 @@ class Customization(Protocol):
 
 @dataclass(frozen=True)
 class Schematic:
-    """A set of system extensions and kernel arguments, as the Image Factory writes it down.
+    """An Image Factory schematic: system extensions, kernel arguments and an optional overlay.
 
-    The factory's id of a schematic is the SHA-256 of its canonical YAML, so it is known before anything is asked. The
-    order of extensions changes the id and nothing else, so they are sorted; the order of kernel arguments is kept,
-    because for the kernel the last one wins.
+    A schematic's ID is the SHA-256 of its canonical YAML, so it can be computed offline. Extensions are sorted, because
+    their order affects only the ID. Kernel arguments keep their order, because the last one wins.
     """
 
     extensions: tuple[str, ...] = ()
@@ -51,18 +50,18 @@ class Schematic:
 
     @classmethod
     def of(cls, image: Customization) -> Self:
-        """The schematic of an image of the topology."""
+        """Return the schematic for an image in the topology."""
         return cls(tuple(sorted(set(image.extensions))), tuple(image.extra_kernel_args), image.overlay)
 
     @property
     def yaml(self) -> str:
-        """The canonical YAML, without what is empty.
+        """The canonical YAML, with empty sections omitted.
 
-        Raises ValueError for a string with control characters: none of them belongs on a kernel command line.
+        Raises ValueError for a string with control characters, which do not belong on a kernel command line.
         """
         for text in (*self.extra_kernel_args, *self.extensions):
             if not text.isprintable():
-                raise ValueError(f"{text!r} holds a character that cannot be printed")
+                raise ValueError(f"{text!r} contains an unprintable character")
         arguments = {"extraKernelArgs": list(self.extra_kernel_args)} if self.extra_kernel_args else {}
         extensions = {"systemExtensions": {"officialExtensions": list(self.extensions)}} if self.extensions else {}
         overlay = {"overlay": self.overlay.model_dump(exclude_defaults=True)} if self.overlay else {}
@@ -70,13 +69,13 @@ class Schematic:
 
     @property
     def id(self) -> str:
-        """Sixty-four hexadecimal digits."""
+        """The schematic ID: 64 hexadecimal digits."""
         return hashlib.sha256(self.yaml.encode()).hexdigest()
 
 
 @dataclass(frozen=True)
 class DiskImage:
-    """An image of the Image Factory: where it is, under which name to keep it, and as which kind of content."""
+    """An Image Factory disk image: its URL, the file name to store it under, and its content type."""
 
     url: str
     file_name: str
@@ -86,10 +85,11 @@ class DiskImage:
 def installer(
     factory: str, platform: str, schematic_id: str, talos_version: object, *, secure_boot: bool = False
 ) -> str:
-    """The installer image that keeps a node what it is: its platform (Talos's name for it), its schematic, its boot.
+    """Return the installer image that preserves a node's platform, schematic and boot mode.
 
-    The generic `metal` installer on a cloud node would drop the platform's addressing at the next upgrade, one without
-    `-secureboot` would leave a secure-boot node without a boot loader. `factory` is the factory's URL or its host.
+    On a cloud node, the generic ``metal`` installer would drop the platform's addressing at the next upgrade. On a
+    Secure Boot node, an installer without ``-secureboot`` would leave no boot loader. ``factory`` is a URL or a host,
+    and ``platform`` is Talos's name for the platform.
     """
     return f"{_host(factory)}/{platform}-installer{_suffix(secure_boot)}/{schematic_id}:{talos_version}"
 
@@ -104,22 +104,22 @@ def disk_image(
     architecture: str = ARCHITECTURE,
     secure_boot: bool = False,
 ) -> DiskImage:
-    """The disk image of a schematic for a platform (Talos's name for it).
+    """Return a schematic's disk image. ``platform`` is Talos's name for the platform.
 
-    Raises UnknownFormatError for a format that the platform cannot take.
+    Raises UnknownFormatError if the platform cannot import the format.
     """
-    takes = _DISK_FORMATS.get(platform, {})
-    if image_format not in takes:
+    formats = _DISK_FORMATS.get(platform, {})
+    if image_format not in formats:
         raise UnknownFormatError(
-            f"{image_format} is not a disk image that platform {platform} can take;"
-            f" use {' or '.join(takes) or 'another platform'}"
+            f"platform {platform} cannot import the disk image format {image_format};"
+            f" use {' or '.join(formats) or 'another platform'}"
         )
     name = f"{platform}-{architecture}{_suffix(secure_boot)}.{image_format}"
     base = factory.rstrip("/") if "://" in factory else f"https://{factory}"
     return DiskImage(
         url=f"{base}/image/{schematic_id}/{talos_version}/{name}",
         file_name=f"talos-{talos_version}-{schematic_id[:8]}-{name}",
-        content_type=takes[image_format],
+        content_type=formats[image_format],
     )
 
 

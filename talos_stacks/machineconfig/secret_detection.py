@@ -1,6 +1,6 @@
-"""Secrets that are in a patch in clear: told by their place, by the name in front of them, or by their form.
+"""Detect plaintext secrets in a patch by their path, by the name that they are assigned to, or by their format.
 
-Only what is surely one: whoever is warned of a harmless text stops reading warnings.
+Only definite secrets are reported, because false positives teach users to ignore warnings.
 """
 
 import re
@@ -13,60 +13,62 @@ from talos_stacks.machineconfig.redaction import is_machines, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry
 
-_FORMS = (
+_PATTERNS = (
     re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-|AGE-SECRET-KEY-1"),
     re.compile(LOGIN),
 )
-"""A private key, and what logs in to a host in the URL."""
+"""A private key, and credentials in a URL."""
 _ASSIGNED = re.compile(
     r"^\s*[\"']?[\w.-]*(?:(?<!by)pass(?:word|wd|phrase)?|token|secret|(?:auth|api|private|access|secret)[-_]?key)[\"']?"
     r"[ \t]*[:=][ \t]*[\"']?(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null)\b)[^\s\"'#]",
     re.IGNORECASE | re.MULTILINE,
 )
-"""A line that gives a secret to its name: not the path of a file with it, a variable, or a switch."""
+"""A line that assigns a value to a secret-like name, unless it is a file path, a reference or a boolean."""
 _VARIABLES = ("env", "variables")
-"""Maps of environment variables."""
+"""The keys of environment variable maps."""
 _TEXTS = ("environment", "content")
-"""Where variables are lines of their own, and what is written into files."""
+"""The keys of NAME=value lists and of file contents."""
 _MANIFESTS = ("contents", "manifest")
-_OF_A_SECRET = ("stringData", "data")
+_SECRET_DATA_KEYS = ("stringData", "data")
 
 
 def in_clear(document: Document) -> Iterator[Entry]:
-    """The values of a document that are secrets in clear; of machine secrets another check speaks."""
+    """Yield the plaintext secrets in a document. The machine-secrets check covers machine secrets."""
     for entry in document.entries:
         name, value = entry.get("name"), entry.get("value")
         if name and value and _is_assigned(f"{name.text}={value.text}"):
             yield value
-        elif entry.text and not is_machines(entry.path) and _is_one(entry):
+        elif entry.text and not is_machines(entry.path) and _is_secret(entry):
             yield entry
 
 
-def _is_one(entry: Entry) -> bool:
+def _is_secret(entry: Entry) -> bool:
     if entry.path[-1:] and entry.path[-1] in _MANIFESTS:
-        return _has_a_secret(entry.text)
+        return _has_plaintext_secret(entry.text)
     if holds_placeholder(entry.text):
         return False
     keys = [part for part in entry.path if isinstance(part, str)]
     if len(keys) > 1 and keys[-2] in _VARIABLES and _is_assigned(f"{keys[-1]}={entry.text}"):
         return True
-    is_told = bool(keys) and keys[-1] in _TEXTS and _is_assigned(entry.text)
-    return is_told or is_named_secret(entry.path) or any(form.search(entry.text) for form in _FORMS)
+    is_assignment = bool(keys) and keys[-1] in _TEXTS and _is_assigned(entry.text)
+    return is_assignment or is_named_secret(entry.path) or any(pattern.search(entry.text) for pattern in _PATTERNS)
 
 
 def _is_assigned(text: str) -> bool:
     return not holds_placeholder(text) and bool(_ASSIGNED.search(text))
 
 
-def _has_a_secret(manifest: str) -> bool:
-    """Whether one of the objects is a Secret with something in it, and nothing of that is asked for."""
+def _has_plaintext_secret(manifest: str) -> bool:
+    """Return whether a manifest has a Secret with data, none of which comes from a secret reference."""
     try:
         objects = [document.root for document in parse(manifest)]
-    except ConfigError:  # its own check says it
+    except ConfigError:  # the manifest check reports this
         return False
-    for each in objects:
-        kind = each.get("kind")
-        values = [value.text for key in _OF_A_SECRET if (data := each.get(key)) for value in data.keys if value.text]
+    for root in objects:
+        kind = root.get("kind")
+        values = [
+            value.text for key in _SECRET_DATA_KEYS if (data := root.get(key)) for value in data.keys if value.text
+        ]
         if kind and kind.text == "Secret" and values and not any(map(holds_placeholder, values)):
             return True
     return False

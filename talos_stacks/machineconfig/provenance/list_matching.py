@@ -1,4 +1,4 @@
-"""Which entry of a list is which, before and after a patch: as Talos's merge finds them."""
+"""Match list entries before and after a patch, the same way that Talos's merge does."""
 
 from typing import Any
 
@@ -6,46 +6,49 @@ from talos_stacks.machinery.merge import matches
 from talos_stacks.machinery.structure import ListOf, Type
 
 Pairs = list[tuple[int | None, int | None]]
-"""For each entry of a list, where it was before and where it is in the patch."""
+"""For each entry of the resulting list, its index in the previous list and its index in the patch."""
 
 
-def pairs_of(kind: Type, before: list[Any], after: list[Any], said: list[Any] | None) -> Pairs:
-    """Pair the entries of a list after a step with those before and those of the patch, None if it says nothing."""
-    pairs = _shrunk(before, after) if said is None else _merged(kind, before, said)
+def pairs_of(kind: Type, before: list[Any], after: list[Any], patch: list[Any] | None) -> Pairs:
+    """Pair each entry of ``after`` with its source. ``patch`` is the patch's list, or None if the patch has none."""
+    pairs = _deletion_pairs(before, after) if patch is None else _merge_pairs(kind, before, patch)
     if len(pairs) != len(after):
         pairs = [(index if index < len(before) else None, None) for index in range(len(after))]
     return pairs
 
 
-def _merged(kind: Type, before: list[Any], said: list[Any]) -> Pairs:
-    """As Talos merges a list: by replacing it, by a key, or by appending to it."""
+def _merge_pairs(kind: Type, before: list[Any], patch: list[Any]) -> Pairs:
+    """Follow Talos's list merge, which replaces the list, merges it by key, or appends to it."""
     if isinstance(kind, ListOf) and not kind.key and kind.replaces:
-        return [(index if index < len(before) else None, index) for index in range(len(said))]
+        return [(index if index < len(before) else None, index) for index in range(len(patch))]
     pairs: Pairs = [(index, None) for index in range(len(before))]
-    known = list(before)
-    for index, item in enumerate(said):
-        same = None
+    merged = list(before)
+    for index, item in enumerate(patch):
+        match = None
         if isinstance(kind, ListOf) and kind.key:
             keys = kind.key.split("|")
-            same = next((at for at, other in enumerate(known) if other and item and matches(keys, other, item)), None)
-        if same is None:
+            match = next(
+                (position for position, other in enumerate(merged) if other and item and matches(keys, other, item)),
+                None,
+            )
+        if match is None:
             pairs.append((None, index))
             if not (isinstance(kind, ListOf) and kind.replaces):
-                known.append(item)
+                merged.append(item)
         else:
-            pairs[same] = (pairs[same][0], index)
+            pairs[match] = (pairs[match][0], index)
     return pairs
 
 
-def _shrunk(before: list[Any], after: list[Any]) -> Pairs:
-    """Entries of a list that a patch says nothing of: some may have been deleted."""
+def _deletion_pairs(before: list[Any], after: list[Any]) -> Pairs:
+    """Pair the entries of a list that the patch does not set, although it may have deleted some."""
     if len(after) >= len(before):
         return [(index if index < len(before) else None, None) for index in range(len(after))]
     pairs: Pairs = []
-    at = 0
+    position = 0
     for value in after:
-        while at < len(before) and before[at] != value and len(before) - at > len(after) - len(pairs):
-            at += 1
-        pairs.append((at if at < len(before) else None, None))
-        at += 1
+        while position < len(before) and before[position] != value and len(before) - position > len(after) - len(pairs):
+            position += 1
+        pairs.append((position if position < len(before) else None, None))
+        position += 1
     return pairs

@@ -1,4 +1,4 @@
-"""The files and lines behind fields of the nodes of a plan."""
+"""Look up the file and line that set a config field of a node in a plan."""
 
 from talos_stacks.findings import written
 from talos_stacks.machineconfig.generation import arguments, given
@@ -11,24 +11,23 @@ from talos_stacks.machinery import ConfigError
 
 
 class Causes:
-    """Looks up what sets a field, each node at the first question."""
+    """Finds the source of config fields. A node's origins are computed on its first lookup."""
 
     def __init__(self, plan: Plan, stack: str) -> None:
-        """Nothing is looked up yet."""
         self._plan, self._file = plan, f"Pulumi.{stack}.yaml"
         self._origins: dict[str, Origins | None] = {}
 
     def of(self, name: str, place: str) -> str:
-        """Return the file and line that set a field of a node now, or deleted it; that nobody does, otherwise."""
+        """Return the file and line that last set or deleted a node's field, or a note that no file does."""
         if name not in self._origins:
-            self._origins[name] = self._made(name)
-        found = self._origins[name]
-        if found is None:
+            self._origins[name] = self._compute(name)
+        node_origins = self._origins[name]
+        if node_origins is None:
             return "machine configuration"
-        title, path = find(found.documents, place) or (MAIN, tuple(place.split(".")))
-        return str(found.origin(title, path) or "no file sets it")
+        title, path = find(node_origins.documents, place) or (MAIN, tuple(place.split(".")))
+        return str(node_origins.origin(title, path) or "no file sets it")
 
-    def _made(self, name: str) -> Origins | None:
+    def _compute(self, name: str) -> Origins | None:
         plan, node = self._plan, self._plan.topology.node(name)
         files = {
             path: Origin("", title=f"{self._file}, {written(keys[0])}")
@@ -37,5 +36,5 @@ class Causes:
         try:
             patches = plan.patches[name]
             return origins(arguments(plan.topology, node, patches, placeholder_bundle()), patches, files)
-        except ConfigError:  # it can need the real value of a secret, where the plan has a mark
+        except ConfigError:  # generating the config can require a real secret, and the plan has only placeholders
             return None

@@ -1,4 +1,4 @@
-"""Where every value of a node's configuration comes from: the files and lines that set it, in their order."""
+"""Compute the origin of every value in a node's config: the files and lines that set it, in order."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -12,31 +12,31 @@ from talos_stacks.machinery import GenerateArgs
 from talos_stacks.machinery.deletions import Deletion, take_deletions
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_value
 from talos_stacks.machinery.generate import base_of
-from talos_stacks.machinery.patches import Patch as Read
+from talos_stacks.machinery.patches import Patch as ParsedPatch
 from talos_stacks.machinery.patches import apply_patches, read_patch
 from talos_stacks.machinery.structure import is_named
 from talos_stacks.machinery.yaml.load import MappingNode, Node, SequenceNode, compose, line
 
 _Id = tuple[str, str]
-_NOBODY: Mapping[Path, Origin] = {}
+_NO_ORIGINS: Mapping[Path, Origin] = {}
 
 
 @dataclass(frozen=True)
 class Origins:
-    """The final configuration of one node, and the steps behind each of its values."""
+    """The final config of one node, with the history of each value."""
 
     documents: Mapping[str, Any] = field(repr=False)
-    """The values as they are written, by the document's title."""
+    """The config's values as Talos writes them, by document title."""
     removed: tuple[tuple[str, Path, Steps], ...] = field(repr=False)
-    """What some patch deleted and no later one set again: document, path, and the steps, the deletion last."""
+    """The title, path and steps of each value that was deleted and not set again. The deletion is the last step."""
     base: Origin
-    """Where everything comes from that no patch touched."""
+    """The origin of values that no patch changed."""
     _histories: Mapping[str, History] = field(repr=False)
 
     def steps(self, title: str, path: Path) -> Steps:
-        """The steps of one scalar, or of one empty map or list; the last is the one that counts.
+        """Return the history of one scalar, empty map or empty list. The last step determines the value.
 
-        Raises LookupError where there is no such value.
+        Raises LookupError if the value does not exist.
         """
         value = value_at(self.documents[title], path)
         history = self._histories.get(title)
@@ -45,36 +45,38 @@ class Origins:
                 break
             inside = isinstance(part, int) and part < len(history.items)
             history = history.items[int(part)] if inside else history.keys.get(str(part))
-        # Talos writes some keys that nobody has set, as an empty list.
+        # Talos writes some unset keys as an empty list.
         return history.steps if history is not None and history.steps else (Step(self.base, value),)
 
     def origin(self, title: str, path: Path) -> Origin | None:
-        """What set a value, or deleted it; for a map or list, what set the first value in it. None: nobody did."""
+        """Return what set or deleted a value, or None. For a map or list, use its first value."""
         try:
             below = next(leaves(value_at(self.documents[title], path)))[0]
             return self.steps(title, (*path, *below))[-1].origin
         except LookupError:
-            gone = [steps for at, place, steps in self.removed if at == title and place[: len(path)] == path]
-            return gone[-1][-1].origin if gone else None
+            deletions = [
+                steps for document, place, steps in self.removed if document == title and place[: len(path)] == path
+            ]
+            return deletions[-1][-1].origin if deletions else None
 
     def all(self) -> Iterator[tuple[str, Path, Any, Steps]]:
-        """Every value with its steps."""
+        """Yield every value with its title, path and steps."""
         for title, values in self.documents.items():
             for path, value in leaves(values):
                 yield title, path, value, self.steps(title, path)
 
 
-def origins(args: GenerateArgs, patches: Sequence[Patch], given: Mapping[Path, Origin] = _NOBODY) -> Origins:
-    """Apply the patches to the base that `args` describe (its own patches do not count), and take note of each step.
+def origins(args: GenerateArgs, patches: Sequence[Patch], given: Mapping[Path, Origin] = _NO_ORIGINS) -> Origins:
+    """Apply ``patches`` to the base config for ``args``, and record each step. The patches in ``args`` are ignored.
 
-    `given` says of places of the main document who gave what the base has there. Raises machinery.ConfigError for what
-    Talos refuses.
+    ``given`` overrides the origin of base values at some paths of the main document. Raises ConfigError if Talos would
+    reject a patch.
     """
     return _Replay(args, given).run(patches)
 
 
 class _Replay:
-    """The documents as they are after some patches, with their histories."""
+    """Applies patches one step at a time, tracking the documents and their histories."""
 
     def __init__(self, args: GenerateArgs, given: Mapping[Path, Origin]) -> None:
         self._lenient, self._tolerant, self._release = args.lenient, args.tolerant, args.release
@@ -86,7 +88,7 @@ class _Replay:
         for document in self._documents:
             self._follow(document.id, MISSING, Cursor())
         for path, origin in given.items():
-            _give(self._histories[self._documents[0].id], path, origin)
+            _set_origin(self._histories[self._documents[0].id], path, origin)
 
     def run(self, patches: Sequence[Patch]) -> Origins:
         for patch in patches:
@@ -99,26 +101,26 @@ class _Replay:
         )
 
     def _apply(self, text: str) -> None:
-        read = read_patch(text, self._release, lenient=self._lenient)
+        parsed = read_patch(text, self._release, lenient=self._lenient)
         nodes = compose(text)
-        if read.operations is not None:
+        if parsed.operations is not None:
             items = nodes[0].value if nodes and isinstance(nodes[0], SequenceNode) else []
-            for index, operation in enumerate(read.operations):
-                at = line(items[index]) if index < len(items) else None
-                self._step(Read(operations=(operation,)), self._documents[0].id, Cursor(line=at))
+            for index, operation in enumerate(parsed.operations):
+                number = line(items[index]) if index < len(items) else None
+                self._step(ParsedPatch(operations=(operation,)), self._documents[0].id, Cursor(line=number))
             return
         roots = dict(_roots(nodes))
-        for step in read.steps:
+        for step in parsed.steps:
             if isinstance(step, Deletion):
                 cursor = Cursor(line=step.line)
             else:
                 root = roots.get(step.id)
                 cursor = Cursor(step.values, root, line(root) if root is not None else None)
-            self._step(Read((step,)), step.id, cursor)
+            self._step(ParsedPatch((step,)), step.id, cursor)
 
-    def _step(self, read: Read, target: _Id, cursor: Cursor) -> None:
+    def _step(self, parsed: ParsedPatch, target: _Id, cursor: Cursor) -> None:
         before = next((document.copy().values for document in self._documents if document.id == target), MISSING)
-        self._documents = apply_patches(self._documents, [read], self._release, tolerant=self._tolerant)
+        self._documents = apply_patches(self._documents, [parsed], self._release, tolerant=self._tolerant)
         self._follow(target, before, cursor)
 
     def _follow(self, target: _Id, before: Any, cursor: Cursor) -> None:
@@ -131,22 +133,22 @@ class _Replay:
         history = self._histories.setdefault(target, History())
         trace.follow(document.struct, history, before, document.values, cursor)
 
-    def _origin(self, at: int | None) -> Origin:
-        return self._base if self._patch is None else Origin(self._patch.source, self._patch.line(at))
+    def _origin(self, number: int | None) -> Origin:
+        return self._base if self._patch is None else Origin(self._patch.source, self._patch.line(number))
 
     def _remove(self, title: str, path: Path, steps: Steps) -> None:
         self._removed.append((title, path, steps))
 
     def _earlier(self, title: str, path: Path) -> Steps:
-        found = next((entry for entry in self._removed if entry[:2] == (title, path)), None)
-        # A place in a list is no name: what is there later need not be the same thing.
-        if found is None or not all(isinstance(part, str) for part in path):
+        removal = next((entry for entry in self._removed if entry[:2] == (title, path)), None)
+        # A list index is not an identity: a later entry at the same index may be unrelated.
+        if removal is None or not all(isinstance(part, str) for part in path):
             return ()
-        self._removed.remove(found)
-        return found[2]
+        self._removed.remove(removal)
+        return removal[2]
 
 
-def _give(history: History, path: Path, origin: Origin) -> None:
+def _set_origin(history: History, path: Path, origin: Origin) -> None:
     for part in path:
         if part not in history.keys:
             return
@@ -155,7 +157,7 @@ def _give(history: History, path: Path, origin: Origin) -> None:
 
 
 def _roots(nodes: list[Node]) -> Iterator[tuple[_Id, MappingNode]]:
-    """The nodes of a patch's documents, without what they delete."""
+    """Yield the root node of each document in a patch, without its deletions."""
     for node in nodes:
         _, emptied = take_deletions(node)
         if isinstance(node, MappingNode) and not emptied:

@@ -1,7 +1,7 @@
-"""A shadow of a configuration: for every value the steps that made it, kept up to date patch by patch.
+"""Track the history of every value in a config as patches are applied.
 
-What a step changed is told from the values before and after it, so nothing that Talos's merge does is missed. The
-patch's own nodes say at which line, and which values it set to what they were already.
+Changes are derived by comparing the values before and after each step, so nothing that Talos's merge does is missed.
+The patch's YAML nodes supply the line numbers, and show which values it set without changing them.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,7 +16,7 @@ from talos_stacks.machinery.yaml.load import line as line_of
 
 
 class _Missing:
-    """No value at all, which is not null."""
+    """An absent value, as opposed to null."""
 
 
 MISSING: Any = _Missing()
@@ -24,7 +24,7 @@ MISSING: Any = _Missing()
 
 @dataclass(frozen=True)
 class Origin:
-    """A file in a folder and a line of it; without a file what Talos generates (`title`)."""
+    """A file and line. For a value that comes from no file, ``title`` describes the source."""
 
     file: str
     line: int | None = None
@@ -33,11 +33,11 @@ class Origin:
 
     @property
     def path(self) -> str | None:
-        """The file as it lies in the checkout."""
+        """The file's path relative to the project."""
         return f"{self.folder}{self.file}" if self.file else None
 
     def __str__(self) -> str:
-        """`patches/all/10-hostname.yaml.j2:5`."""
+        """Return a location such as ``patches/all/10-hostname.yaml.j2:5``."""
         if not self.file:
             return self.title
         return f"{self.path}" if self.line is None else f"{self.path}:{self.line}"
@@ -45,7 +45,7 @@ class Origin:
 
 @dataclass(frozen=True)
 class Step:
-    """One thing that happened to a value: it was set, or deleted (`value` is then what it was)."""
+    """One event in a value's history: it was set, or deleted. For a deletion, ``value`` is the old value."""
 
     origin: Origin
     value: Any = field(repr=False)
@@ -57,14 +57,14 @@ Steps = tuple[Step, ...]
 
 @dataclass
 class History:
-    """The steps of one value; below a map or a list, those of what is in it."""
+    """The steps of one value, and the histories of its children if it is a map or list."""
 
     steps: Steps = ()
     keys: dict[str, "History"] = field(default_factory=dict)
     items: list["History"] = field(default_factory=list)
 
     def all(self, path: Path) -> list[tuple[Path, Steps]]:
-        """The steps of every scalar and empty container at this path and below."""
+        """Return the steps of every scalar and empty container at or below ``path``."""
         if not self.keys and not self.items:
             return [(path, self.steps)]
         children: list[tuple[str | int, History]] = [*self.keys.items(), *enumerate(self.items)]
@@ -73,7 +73,7 @@ class History:
 
 @dataclass(frozen=True)
 class Cursor:
-    """What a patch says at a place: its value, its node and its line; where it says nothing, the line around it."""
+    """A position in a patch: its value, node and line. If the patch has no value there, the line is the parent's."""
 
     value: Any = MISSING
     node: Node | None = None
@@ -81,11 +81,11 @@ class Cursor:
 
     @property
     def there(self) -> bool:
-        """Whether the patch says anything here."""
+        """Whether the patch has a value at this position."""
         return self.value is not MISSING
 
     def key(self, name: str) -> "Cursor":
-        """What it says of a key."""
+        """Move to a map key."""
         if not isinstance(self.value, dict) or name not in self.value:
             return Cursor(line=self.line)
         pairs = self.node.value if isinstance(self.node, MappingNode) else ()
@@ -95,74 +95,83 @@ class Cursor:
         return Cursor(self.value[name], None, self.line)
 
     def item(self, index: int) -> "Cursor":
-        """What it says of an entry of a list."""
+        """Move to a list entry."""
         node = self.node.value[index] if isinstance(self.node, SequenceNode) else None
         return Cursor(self.value[index], node, self.line if node is None else line_of(node))
 
 
 @dataclass
 class Trace:
-    """Follows one document. `removed` is told of everything that goes away, with its steps."""
+    """Updates the history of one document. ``removed`` is called with the steps of each deleted value."""
 
     release: Release
     origin: Callable[[int | None], Origin]
-    """The origin of a line of the patch at work."""
+    """Returns the origin for a line of the current patch."""
     removed: Callable[[Path, Steps], None]
     earlier: Callable[[Path], Steps]
-    """The steps of what stood at a path once and was deleted."""
+    """Returns the steps of a value that was previously deleted at a path."""
 
-    def follow(self, kind: Type, history: History, before: Any, after: Any, at: Cursor, path: Path = ()) -> None:
-        """Bring a history from `before` to `after`, both values of `kind`."""
+    def follow(self, kind: Type, history: History, before: Any, after: Any, position: Cursor, path: Path = ()) -> None:
+        """Update a history for the change from ``before`` to ``after``, which are both of type ``kind``."""
         if isinstance(after, dict):
-            self._map(kind, history, before if isinstance(before, dict) else {}, after, at, path)
+            self._map(kind, history, before if isinstance(before, dict) else {}, after, position, path)
         elif isinstance(after, list):
-            self._list(kind, history, before if isinstance(before, list) else [], after, at, path)
+            self._list(kind, history, before if isinstance(before, list) else [], after, position, path)
         if isinstance(after, dict | list) and after:
             return
         history.keys, history.items = {}, []
-        if before is MISSING or before != after or type(before) is not type(after) or (at.there and at.value == after):
+        if (
+            before is MISSING
+            or before != after
+            or type(before) is not type(after)
+            or (position.there and position.value == after)
+        ):
             earlier = () if before is not MISSING else self.earlier(path)
-            history.steps = (*earlier, *history.steps, Step(self.origin(at.line), after))
+            history.steps = (*earlier, *history.steps, Step(self.origin(position.line), after))
 
     def gone(self, history: History, path: Path, line: int | None) -> None:
-        """Say that all of a history went away."""
+        """Record that every value in a history was deleted."""
         origin = self.origin(line)
         for place, steps in history.all(path):
             if steps:
                 self.removed(place, (*steps, Step(origin, steps[-1].value, deleted=True)))
 
-    def _map(self, kind: Type, history: History, before: Mapping[str, Any], after: Any, at: Cursor, path: Path) -> None:
+    def _map(
+        self, kind: Type, history: History, before: Mapping[str, Any], after: Any, position: Cursor, path: Path
+    ) -> None:
         histories: dict[str, History] = {}
         for key, value in after.items():
             histories[key] = history.keys.get(key) or History()
-            inner, replaces = _below(kind, key, self.release)
-            cursor = at.key(key)
+            inner, replaces = _child_type(kind, key, self.release)
+            cursor = position.key(key)
             if replaces and isinstance(inner, ListOf) and not inner.key and cursor.there:
                 inner = ListOf(inner.item, inner.item_optional, "", replaces=True)
             self.follow(inner, histories[key], before.get(key, MISSING), value, cursor, (*path, key))
         for key in history.keys.keys() - after.keys():
-            self.gone(history.keys[key], (*path, key), at.line)
+            self.gone(history.keys[key], (*path, key), position.line)
         history.keys = histories
 
-    def _list(self, kind: Type, history: History, before: list[Any], after: list[Any], at: Cursor, path: Path) -> None:
-        said = at.value if isinstance(at.value, list) else None
-        pairs = pairs_of(kind, before, after, said)
+    def _list(
+        self, kind: Type, history: History, before: list[Any], after: list[Any], position: Cursor, path: Path
+    ) -> None:
+        patch_items = position.value if isinstance(position.value, list) else None
+        pairs = pairs_of(kind, before, after, patch_items)
         inner: Type = kind.item if isinstance(kind, ListOf) else Anything()
         histories = []
         for index, (old, new) in enumerate(pairs):
             entry = history.items[old] if old is not None and old < len(history.items) else History()
-            cursor = at.item(new) if new is not None else Cursor(line=at.line)
+            cursor = position.item(new) if new is not None else Cursor(line=position.line)
             self.follow(inner, entry, MISSING if old is None else before[old], after[index], cursor, (*path, index))
             histories.append(entry)
-        kept = {old for old, _ in pairs}
+        surviving = {old for old, _ in pairs}
         for index, entry in enumerate(history.items):
-            if index not in kept:
-                self.gone(entry, (*path, index), at.line)
+            if index not in surviving:
+                self.gone(entry, (*path, index), position.line)
         history.items = histories
 
 
-def _below(kind: Type, key: str, release: Release) -> tuple[Type, bool]:
-    """The type of a key, and whether a patch replaces what is there."""
+def _child_type(kind: Type, key: str, release: Release) -> tuple[Type, bool]:
+    """Return the type at a key, and whether a patch replaces that value instead of merging into it."""
     if isinstance(kind, Struct):
         field = kind.at(release).get(key)
         return (field.type, field.replaces) if field else (Anything(), False)

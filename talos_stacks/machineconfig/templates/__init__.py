@@ -1,1 +1,1 @@
-"""Templates."""
+"""Render Jinja patch templates in a sandbox that limits their syntax, data access and cost."""

@@ -1,4 +1,4 @@
-"""What a template sees: the node, the cluster, and facts, which are what follows from both for this one machine."""
+"""The template variables: ``node``, ``cluster``, and ``facts``, which holds values derived for that node."""
 
 import json
 from collections.abc import Iterable, Mapping
@@ -16,32 +16,32 @@ from talos_stacks.topology.ip_families import is_beside
 from talos_stacks.topology.link import vlan_name
 
 HOSTNAME_DOCUMENT = Contract(1, 12)
-"""From this contract on the host name is a document of its own, and there is more than one document."""
+"""The first contract with a multi-document config, in which the hostname has its own document."""
 DOCUMENTS = Contract(1, 14)
-"""From this contract on nearly everything is a document of its own, and not a field of machine or cluster."""
+"""The first contract in which most settings are documents rather than fields of ``machine`` or ``cluster``."""
 
-_OF_TYPE = {
+_DISK_TYPE_CEL = {
     "hdd": "disk.rotational",
     "ssd": "!disk.rotational",
     "nvme": 'disk.transport == "nvme"',
     "sd": 'disk.transport == "mmc"',
 }
-"""A disk's type in CEL."""
+"""The CEL expression for each disk type."""
 
-_EVERYWHERE = {4: "0.0.0.0/0", 6: "::/0"}
-"""The destination of a default route, by the family."""
+_DEFAULT_DESTINATION = {4: "0.0.0.0/0", 6: "::/0"}
+"""The destination of a default route, by IP version."""
 
 
 @dataclass(frozen=True)
 class NodeFacts:
-    """`facts` in a template. Everything here is computed; nothing can be set."""
+    """The ``facts`` template variable: read-only values derived from the topology for one node."""
 
     topology: Topology
     node: Node
 
     @cached_property
     def installer(self) -> str:
-        """The installer image with the node's schematic, for this cluster's Talos version."""
+        """The installer image for the node's schematic and Talos version."""
         topology, image = self.topology, self.topology.image_of(self.node)
         return installer(
             topology.image_factory,
@@ -53,97 +53,99 @@ class NodeFacts:
 
     @property
     def hostname_is_a_document(self) -> bool:
-        """Whether the host name goes to HostnameConfig and not to machine.network."""
+        """Whether the hostname is set in a HostnameConfig document rather than in machine.network."""
         return self.topology.versions.contract >= HOSTNAME_DOCUMENT
 
     @property
     def in_documents(self) -> bool:
-        """Whether patches write documents, such as KubeletConfig, where older contracts have fields."""
+        """Whether the contract uses documents, such as KubeletConfig, in place of v1alpha1 fields."""
         return self.topology.versions.contract >= DOCUMENTS
 
     @property
     def site(self) -> Site:
-        """The settings of the place it is in: the zone's, and what that leaves out as the network has it."""
+        """The node's network settings: those of its zone, with defaults from ``network``."""
         return self.topology.site_of(self.node)
 
     @cached_property
     def link(self) -> Link | None:
-        """The bond, VLAN or single port that holds the node's address; None where the platform alone addresses it."""
+        """The bond, VLAN or port that holds the node's address, or None if its name is unknown."""
         name = self.topology.interface_of(self.node)
         return self.topology.link_of(self.node) or (Link(name=name) if name else None)
 
     @property
     def address_with_prefix(self) -> str:
-        """The first: `192.168.1.121/24`."""
+        """The node's primary address with its prefix length, such as ``192.168.1.121/24``."""
         return self.topology.with_prefix(self.node.address)
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """The same of each family: `192.168.1.121/24`, `fd00::121/64`."""
+        """All the node's primary link addresses, such as ``192.168.1.121/24`` and ``fd00::121/64``."""
         return tuple(map(self.topology.with_prefix, self.node.addresses))
 
     @property
     def leases(self) -> bool:
-        """Whether it asks a DHCP server for its address, which is reserved for it there."""
+        """Whether the node gets its address from a DHCP reservation."""
         return self.topology.platform.leases
 
     @property
     def gateways(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The default routes, as far as they can be reached from the node's own networks."""
+        """The default gateways that are on-link for the node's networks."""
         networks = [network for address in self.node.addresses if (network := self.topology.home_of(address))]
-        return tuple(each for each in self.site.gateways if any(is_beside(each, network) for network in networks))
+        return tuple(
+            gateway for gateway in self.site.gateways if any(is_beside(gateway, network) for network in networks)
+        )
 
     @property
     def gateway(self) -> IPv4Address | None:
-        """That of IPv4."""
-        return next((each for each in self.gateways if isinstance(each, IPv4Address)), None)
+        """The IPv4 default gateway."""
+        return next((gateway for gateway in self.gateways if isinstance(gateway, IPv4Address)), None)
 
     @property
     def addressing(self) -> dict[str, object]:
-        """Address, routes and VIP as an interface or a VLAN of it has them, without what a DHCP server gives."""
+        """The addresses, routes and VIP for the primary interface or VLAN, except those that DHCP supplies."""
         vip: dict[str, object] = {"vip": {"ip": self.vip}} if self.vip and not self.in_documents else {}
         if self.leases:
             return vip
         if self.in_documents:
-            default = {"routes": [{"gateway": each} for each in self.gateways]} if self.gateways else {}
-            return {"addresses": [{"address": each} for each in self.addresses], **default}
-        routes = [{"network": _EVERYWHERE[each.version], "gateway": each} for each in self.gateways]
+            default = {"routes": [{"gateway": gateway} for gateway in self.gateways]} if self.gateways else {}
+            return {"addresses": [{"address": address} for address in self.addresses], **default}
+        routes = [{"network": _DEFAULT_DESTINATION[gateway.version], "gateway": gateway} for gateway in self.gateways]
         return {"addresses": self.addresses, **({"routes": routes} if routes else {}), **vip}
 
     @property
     def bond_options(self) -> dict[str, object]:
-        """The options of the node's bond, by Talos's names; the ports are apart where they are no links."""
+        """The options of the node's bond under Talos's names. They include the members only in the document format."""
         bond = self.link.bond if self.link else None
         return options_of(bond, self.ports if self.in_documents else None) if bond else {}
 
     @property
     def ports(self) -> list[dict[str, str]]:
-        """The ports of the node's bond: a name for each, and what selects it, in CEL."""
+        """A generated name and a CEL selector for each member of the node's bond."""
         bond = self.link.bond if self.link else None
         return ports_of(bond) if bond else []
 
     @property
     def other_interfaces(self) -> list[dict[str, Any]]:
-        """The node's other links, where they are fields."""
+        """The node's additional links as machine.network.interfaces entries. Empty in the document format."""
         return [] if self.in_documents else interfaces(self.node)
 
     @property
     def other_links(self) -> list[dict[str, Any]]:
-        """The documents of the node's other links, where they have some."""
-        own = self.topology.interface_of(self.node)
-        return [*documents(self.node, own)] if self.in_documents else []
+        """The documents for the node's additional links. Empty in the v1alpha1 format."""
+        primary = self.topology.interface_of(self.node)
+        return [*documents(self.node, primary)] if self.in_documents else []
 
     @property
     def addressed_link(self) -> str:
-        """The name of the link that has the node's address: a VLAN is named after the one that it is on."""
+        """The name of the link that holds the node's address. A VLAN is named after its parent."""
         link = self.link
         return "" if link is None else vlan_name(link.name, link.vlan.id) if link.vlan else link.name
 
     @property
     def vips(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses that this node can hold for the Kubernetes API; none on workers.
+        """The VIPs that this node can hold for the Kubernetes API.
 
-        None also as long as keepalived holds one on control planes of kubeadm's.
+        Empty for workers, and while keepalived still holds the VIP on a kubeadm control plane node.
         """
         move = self.topology.move
         is_taken = move is not None and any(old.is_controlplane for old in move.left)
@@ -151,40 +153,40 @@ class NodeFacts:
 
     @property
     def vip(self) -> IPv4Address | IPv6Address | None:
-        """The first of them."""
+        """The first VIP that this node can hold."""
         return self.topology.network.vip if self.vips else None
 
     @property
     def vip_documents(self) -> tuple[IPv4Address | IPv6Address, ...]:
-        """Those with a document of their own: an interface in machine.network has a place for one."""
+        """The VIPs that need their own document, because a machine.network interface has room for only one."""
         return self.vips if self.in_documents else self.vips[1:]
 
     @property
     def node_subnets(self) -> tuple[str, ...]:
-        """Where etcd chooses the node's first address."""
-        return self._around(self.node.address)
+        """The subnets from which etcd picks the node's primary address."""
+        return self._subnet_filters(self.node.address)
 
     @property
     def kubelet_subnets(self) -> tuple[str, ...]:
-        """Where kubelet chooses its addresses, in their order: one of each family that pods have."""
+        """The subnets from which the kubelet picks its addresses, in order, for each IP family of the pods."""
         families = {subnet.version for subnet in self.topology.network.pod_subnets}
-        own = (each for each in self.node.addresses if each.version in families)
-        return tuple(subnet for address in own for subnet in self._around(address))
+        addresses = (address for address in self.node.addresses if address.version in families)
+        return tuple(subnet for address in addresses for subnet in self._subnet_filters(address))
 
-    def _around(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
-        """Return the node networks of IPv4, never the VIP.
+    def _subnet_filters(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
+        """Return the subnet filters that match an address: for IPv4, the node networks without the VIP.
 
-        An address of IPv6 is named whole: routers give a machine more of them in the same network.
+        An IPv6 address is matched exactly, because router advertisements add more addresses in the same network.
         """
         if address.version == 6:
             return (f"{address}/128",)
         network = self.topology.network
-        nodes = (str(each) for each in network.nodes if each.version == 4)
+        nodes = (str(subnet) for subnet in network.nodes if subnet.version == 4)
         return (*nodes, *(f"!{vip}/32" for vip in network.vips if vip.version == 4))
 
     @property
     def environment(self) -> dict[str, str]:
-        """The proxy of the node's site as variables; nothing where there is none."""
+        """The proxy environment variables for the node. Empty if it has no proxy."""
         proxy = self.site.proxy
         if proxy is None:
             return {}
@@ -193,71 +195,71 @@ class NodeFacts:
 
     @property
     def no_proxy(self) -> str:
-        """What is reached directly: the cluster's own networks and names, and what the site adds."""
+        """The no_proxy value: the cluster's own networks and names, plus ``proxy.noProxy``."""
         network, proxy = self.topology.network, self.site.proxy
-        own = ("127.0.0.1", "localhost", *network.nodes, *network.pod_subnets, *network.service_subnets)
+        local = ("127.0.0.1", "localhost", *network.nodes, *network.pod_subnets, *network.service_subnets)
         names = (".svc", f".{network.dns_domain}", self.topology.endpoint.host, *(proxy.no_proxy if proxy else ()))
-        return ",".join(_once([*own, *names]))
+        return ",".join(_unique([*local, *names]))
 
     @property
     def volumes(self) -> Mapping[str, LocalVolume]:
-        """The local volumes by name, each with its disk; none on control planes."""
+        """The node's local volumes by name, each with its disk. Empty for control plane nodes."""
         return self.topology.platform.volumes_of(self.node)
 
     @property
     def ephemeral(self) -> SizedDisk | None:
-        """The disk that the platform makes for /var, if it does."""
+        """The separate disk that the platform creates for /var, or None."""
         return self.topology.platform.ephemeral_of(self.node)
 
     @property
     def encrypted_volumes(self) -> list[tuple[str, str]]:
-        """What is encrypted, each with the kind of its document; nothing where the node's disks are not."""
+        """The document kind and name of each volume to encrypt. Empty if the node has no disk encryption."""
         if self.node.disk_encryption is None:
             return []
-        own = (("UserVolumeConfig", name) for name in self.volumes)
-        return [("VolumeConfig", "STATE"), ("VolumeConfig", "EPHEMERAL"), *own]
+        user_volumes = (("UserVolumeConfig", name) for name in self.volumes)
+        return [("VolumeConfig", "STATE"), ("VolumeConfig", "EPHEMERAL"), *user_volumes]
 
     @property
     def disk_keys(self) -> list[dict[str, object]]:
-        """What opens them, but for a passphrase, each in a slot of its own."""
-        said = self.node.disk_encryption
-        if said is None:
+        """The disk encryption keys other than the passphrase, each in its own slot."""
+        encryption = self.node.disk_encryption
+        if encryption is None:
             return []
-        found: tuple[tuple[str, object], ...] = (
-            ("tpm", {} if said.tpm else None),
-            ("kms", {"endpoint": said.kms} if said.kms else None),
-            ("nodeID", {} if said.node_id else None),
+        keys: tuple[tuple[str, object], ...] = (
+            ("tpm", {} if encryption.tpm else None),
+            ("kms", {"endpoint": encryption.kms} if encryption.kms else None),
+            ("nodeID", {} if encryption.node_id else None),
         )
-        return [{"slot": slot, kind: how} for slot, (kind, how) in enumerate(found) if how is not None]
+        return [{"slot": slot, kind: settings} for slot, (kind, settings) in enumerate(keys) if settings is not None]
 
     @property
     def ingress(self) -> Ingress:
-        """Who may reach which port of it, for the firewall."""
+        """The inbound traffic that the node's firewall must allow."""
         return Ingress(self.topology, self.node)
 
     @property
     def cert_sans(self) -> tuple[str, ...]:
-        """The names in the machine's certificate: the addresses that talosctl and this program use."""
+        """The SANs of the node's Talos API certificate: the addresses that talosctl and talos-stacks use."""
         return tuple(map(str, (*self.node.addresses, *self.topology.platform.entrances)))
 
     @property
     def api_server_cert_sans(self) -> tuple[str, ...]:
-        """The names in the API server's certificate. Up to contract v1.11 the endpoint's host is there already."""
+        """The SANs to add to the API server certificate. Up to contract v1.11, Talos adds the endpoint's host."""
         network, endpoint = self.topology.network, self.topology.endpoint
         api_server, entrances = self.topology.api_server, self.topology.platform.entrances
-        names = _once([*network.vips, endpoint.host, *api_server.load_balancers, *entrances, *api_server.cert_sans])
+        names = _unique([*network.vips, endpoint.host, *api_server.load_balancers, *entrances, *api_server.cert_sans])
         return tuple(name for name in names if self.hostname_is_a_document or name != endpoint.host)
 
     @cached_property
     def api_server_arguments(self) -> dict[str, str]:
-        """The OIDC flags of kube-apiserver that the topology sets."""
+        """The kube-apiserver OIDC flags from the stack file."""
         oidc = self.topology.api_server.oidc
-        given = oidc.model_dump(exclude_none=True) if oidc else {}
-        return {f"oidc-{'issuer-url' if key == 'issuer' else key.replace('_', '-')}": given[key] for key in given}
+        values = oidc.model_dump(exclude_none=True) if oidc else {}
+        return {f"oidc-{'issuer-url' if key == 'issuer' else key.replace('_', '-')}": values[key] for key in values}
 
     @property
     def authentication(self) -> dict[str, object]:
-        """The same as an AuthenticationConfiguration of Kubernetes, with the defaults that the flags have."""
+        """The OIDC settings as a Kubernetes AuthenticationConfiguration, with the same defaults as the flags."""
         oidc = self.topology.api_server.oidc
         if oidc is None:
             return {}
@@ -271,38 +273,38 @@ class NodeFacts:
 
     @property
     def system_disk(self) -> str | None:
-        """The disk that Talos is on by name, where the platform decides it; None where the stack file selects one."""
+        """The system disk's device path if the platform determines it, or None if the stack file selects the disk."""
         return None if self.node.selected_disk else self.topology.platform.system_disk
 
     @property
     def install_expression(self) -> str:
-        """The disk that Talos is installed on, in CEL; on a cloud it is there already."""
+        """The CEL selector for the install disk. On a cloud, Talos is already on that disk."""
         disk = self.node.selected_disk
-        return " && ".join(_terms(disk)) if disk else f'disk.dev_path == "{self.topology.platform.system_disk}"'
+        return " && ".join(_cel_terms(disk)) if disk else f'disk.dev_path == "{self.topology.platform.system_disk}"'
 
     def disk_selector(self, disk: Disk) -> dict[str, str]:
-        """A disk as machine.install.diskSelector has it: without the link, which belongs to machine.install.disk."""
+        """Return a disk as a machine.install.diskSelector. Its path is omitted, since that is machine.install.disk."""
         return disk.model_dump(by_alias=True, exclude_none=True, exclude={"path"})
 
     def disk_expression(self, disk: Disk | SizedDisk) -> str:
-        """A disk as a volume's diskSelector has it, in CEL; never the disk that Talos is on."""
-        if isinstance(disk, SizedDisk):  # a cloud may keep a little of an encrypted volume for itself
+        """Return a disk as a CEL selector for a volume. It never matches the system disk."""
+        if isinstance(disk, SizedDisk):  # a cloud may reserve a small part of an encrypted volume
             size, unit = disk.size, disk.unit
             return f"disk.size > {size - 1}u * {unit} && disk.size <= {size}u * {unit} && !system_disk"
-        return " && ".join([*_terms(disk), "!system_disk"])
+        return " && ".join([*_cel_terms(disk), "!system_disk"])
 
 
 def context(topology: Topology, node: Node) -> dict[str, object]:
-    """The names that every template of a node knows, besides `secret` and `include`."""
+    """Return the variables for a node's templates, apart from the functions ``secret`` and ``include``."""
     return {"node": node, "cluster": topology, "facts": NodeFacts(topology, node)}
 
 
-def _terms(disk: Disk) -> list[str]:
-    known = disk.model_dump(exclude_none=True, exclude={"path", "type"})
-    terms = [f"disk.{key} == {json.dumps(value)}" for key, value in known.items()]
+def _cel_terms(disk: Disk) -> list[str]:
+    attributes = disk.model_dump(exclude_none=True, exclude={"path", "type"})
+    terms = [f"disk.{key} == {json.dumps(value)}" for key, value in attributes.items()]
     terms += [f"{json.dumps(disk.path)} in disk.symlinks"] if disk.path else []
-    return terms + ([_OF_TYPE[disk.type]] if disk.type else [])
+    return terms + ([_DISK_TYPE_CEL[disk.type]] if disk.type else [])
 
 
-def _once(names: Iterable[object]) -> tuple[str, ...]:
+def _unique(names: Iterable[object]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(str(name) for name in names if name is not None))

@@ -1,4 +1,4 @@
-"""The filters and tests of templates: Jinja's own where they only look at values, our own where they could grow."""
+"""Template filters and tests. Jinja's are used if they only inspect values, and replaced if their output can grow."""
 
 import json
 import math
@@ -8,62 +8,62 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
 from jinja2 import pass_context
-from jinja2.filters import FILTERS as JINJAS
+from jinja2.filters import FILTERS as JINJA_FILTERS
 from jinja2.filters import make_attrgetter
 from jinja2.runtime import Undefined
-from jinja2.tests import TESTS as JINJAS_TESTS
+from jinja2.tests import TESTS as JINJA_TESTS
 from jinja2.utils import _PassArg
 
 from talos_stacks.machineconfig.placeholder import quoted_once_more
 from talos_stacks.machineconfig.templates.allowed_syntax import EACH, JOINED, SIZED
 from talos_stacks.machineconfig.templates.limits import Bounded, RefusedError, check_sum, in_order
 
-_AS_THEY_ARE = """abs capitalize count d default first float int items last length list lower map max min reject
+_STANDARD_FILTERS = """abs capitalize count d default first float int items last length list lower map max min reject
     rejectattr reverse select selectattr title trim unique upper"""
-_SORTED = "dictsort sort"
+_SORTING_FILTERS = "dictsort sort"
 _TESTS = """!= < <= == > >= boolean defined divisibleby eq equalto even false float ge greaterthan gt in integer
     iterable le lessthan lower lt mapping ne none number odd sequence string true undefined upper"""
-_BLIND = frozenset(("d", "default", "defined", "flow", "indent", "string", "tojson", "undefined"))
-"""Filters and tests that hand a text on, whatever it is: they can be used on secrets."""
-_BLIND_OF_ITEMS = frozenset(("first", "join", "last", "list"))
-"""The same of the items of a list, but not of the characters of a text."""
-_WIDEST = 1000
-"""Characters of an indentation."""
-_MOST_DIGITS = 15
+_SECRET_SAFE = frozenset(("d", "default", "defined", "flow", "indent", "string", "tojson", "undefined"))
+"""Filters and tests that do not depend on a string's content, and so may be used on secrets."""
+_SECRET_SAFE_ON_LISTS = frozenset(("first", "join", "last", "list"))
+"""Filters that may be used on a list of secrets, but not on the characters of one."""
+_MAX_INDENT = 1000
+"""The maximum indentation, in characters."""
+_MAX_PRECISION = 15
 _AS_JSON = json.JSONEncoder(ensure_ascii=False)
 _COMPARISONS = 20
-"""How often a list of any size that is possible looks at each of its items to sort them."""
+"""An upper bound on how often sorting reads each item, for the largest possible list."""
 
 
 def writable(value: object) -> object:
-    """The text of one `{{ }}`: only what has one obvious spelling."""
+    """Return a value for output in ``{{ }}``. Only values with one obvious text form are allowed."""
     if type(value) is str:
         return value
     if isinstance(value, Undefined):
         return str(value)  # raises
     if isinstance(value, bool):
         return "true" if value else "false"
-    if isinstance(value, int | float):  # whose __str__ is object's own
+    if isinstance(value, int | float):  # these inherit object.__str__, so the test below would reject them
         return value
     if value is None:
-        raise RefusedError("has no value here", "guard it with {% if %} or give the value in the stack file")
+        raise RefusedError("has no value", "guard it with {% if %}, or set the value in the stack file")
     if isinstance(value, list | tuple | set | frozenset | Mapping):
-        raise RefusedError("is more than one value", "write it with | flow, or loop over it")
+        raise RefusedError("is a list or a map", "use | flow, or loop over it")
     if callable(value) or hasattr(type(value), "model_fields") or type(value).__str__ is object.__str__:
-        raise RefusedError("is no text", "write the part of it that is meant")
+        raise RefusedError("has no text form", "use one of its attributes")
     return value
 
 
 @pass_context
 def written(context: Bounded, value: object) -> object:
-    """The text of one `{{ }}`, counted."""
+    """Return a value for output in ``{{ }}``, and charge for its size."""
     shown = writable(value)
     context.spend(shown, reads=False)
     return shown
 
 
 def flow(value: object) -> str:
-    """A value as YAML in flow style (JSON, every string quoted): for lists, maps and free text."""
+    """Format a value as flow-style YAML (JSON, with every string quoted). Use it for lists, maps and free text."""
     if isinstance(value, Undefined):
         str(value)  # raises
     return quoted_once_more(_AS_JSON.encode(_plain(value)))
@@ -114,20 +114,22 @@ def _replace(context: Bounded, s: object, old: str, new: str, count: int = -1) -
 
 @pass_context
 def _indent(context: Bounded, s: object, width: int | str = 4, first: bool = False, blank: bool = False) -> str:
-    """Put spaces, or a text, in front of each line: of the first where that is wanted, of blank ones likewise."""
-    space = " " * min(width, _WIDEST + 1) if isinstance(width, int) else str(width)
-    if len(space) > _WIDEST:
-        raise RefusedError("indents too far", f"indent by at most {_WIDEST}")
+    """Prefix each line with spaces or a string. ``first`` and ``blank`` include the first line and blank lines."""
+    space = " " * min(width, _MAX_INDENT + 1) if isinstance(width, int) else str(width)
+    if len(space) > _MAX_INDENT:
+        raise RefusedError("indents too far", f"indent by at most {_MAX_INDENT}")
     lines = str(writable(s)).splitlines() or [""]
     context.spend(steps=len(lines) * (1 + len(space)))
     start = space if first else ""
-    return start + "\n".join(line if at == 0 or not (line or blank) else space + line for at, line in enumerate(lines))
+    return start + "\n".join(
+        line if index == 0 or not (line or blank) else space + line for index, line in enumerate(lines)
+    )
 
 
 def _round(value: float, precision: int = 0, method: str = "common") -> float:
-    """Round a number to a few digits: to the nearest, up (ceil) or down (floor)."""
-    if abs(precision) > _MOST_DIGITS:
-        raise RefusedError("rounds to too many digits", f"use at most {_MOST_DIGITS}")
+    """Round a number to ``precision`` digits: to the nearest (common), up (ceil) or down (floor)."""
+    if abs(precision) > _MAX_PRECISION:
+        raise RefusedError("rounds to too many digits", f"use at most {_MAX_PRECISION}")
     rounding: dict[str, Callable[[float], float]] = {"ceil": math.ceil, "floor": math.floor}
     if method == "common":
         return round(value, precision)
@@ -149,26 +151,26 @@ def _string(value: object) -> str:
     return str(writable(value))
 
 
-_BEFORE: dict[_PassArg | None, Callable[[Bounded], tuple[object, ...]]] = {
+_LEADING_ARGUMENTS: dict[_PassArg | None, Callable[[Bounded], tuple[object, ...]]] = {
     None: lambda context: (),
     _PassArg.context: lambda context: (context,),
     _PassArg.eval_context: lambda context: (context.eval_ctx,),
     _PassArg.environment: lambda context: (context.environment,),
 }
-"""What Jinja gives a filter in front of the value."""
+"""The arguments that Jinja passes to a filter before the value."""
 
 
-def _counted(name: str, function: Callable[..., Any], looks: int = 1) -> Callable[..., Any]:
-    """A filter or test that costs what it looks at, and gives a list where it would give a generator."""
-    before = _BEFORE[_PassArg.from_obj(function)]
+def _counted(name: str, function: Callable[..., Any], passes: int = 1) -> Callable[..., Any]:
+    """Wrap a filter or test so that it is charged for what it reads, and returns a list instead of a generator."""
+    before = _LEADING_ARGUMENTS[_PassArg.from_obj(function)]
 
     @pass_context
-    def call(context: Bounded, value: Any = None, *arguments: Any, **named: Any) -> Any:
-        reads = name not in _BLIND and (name not in _BLIND_OF_ITEMS or isinstance(value, str))
-        context.spend(*[value] * looks, *arguments, *named.values(), reads=reads)
+    def call(context: Bounded, value: Any = None, *arguments: Any, **kwargs: Any) -> Any:
+        reads = name not in _SECRET_SAFE and (name not in _SECRET_SAFE_ON_LISTS or isinstance(value, str))
+        context.spend(*[value] * passes, *arguments, *kwargs.values(), reads=reads)
         if isinstance(value, set | frozenset):
             value = list(in_order(value))
-        result = function(*before(context), value, *arguments, **named)
+        result = function(*before(context), value, *arguments, **kwargs)
         if isinstance(result, Iterator):
             return context.each(result)
         context.spend(result, reads=False)
@@ -177,7 +179,7 @@ def _counted(name: str, function: Callable[..., Any], looks: int = 1) -> Callabl
     return call
 
 
-_OWN: dict[str, Any] = {
+_CUSTOM_FILTERS: dict[str, Any] = {
     "flow": flow,
     "indent": _indent,
     "join": _join,
@@ -187,14 +189,14 @@ _OWN: dict[str, Any] = {
     "sum": _sum,
     "tojson": flow,
 }
-_JINJAS: dict[str, Any] = {**JINJAS}
+_JINJA_FILTERS: dict[str, Any] = {**JINJA_FILTERS}
 FILTERS: dict[str, Any] = {
-    **{name: _counted(name, _JINJAS[name]) for name in _AS_THEY_ARE.split()},
-    **{name: _counted(name, _JINJAS[name], _COMPARISONS) for name in _SORTED.split()},
-    **{name: _counted(name, function) for name, function in _OWN.items()},
+    **{name: _counted(name, _JINJA_FILTERS[name]) for name in _STANDARD_FILTERS.split()},
+    **{name: _counted(name, _JINJA_FILTERS[name], _COMPARISONS) for name in _SORTING_FILTERS.split()},
+    **{name: _counted(name, function) for name, function in _CUSTOM_FILTERS.items()},
 }
-"""Filters by name."""
+"""The filters that templates may use, by name."""
 COUNTING: dict[str, Any] = {EACH: _each, SIZED: _sized, JOINED: _joined}
-_JINJAS_TESTS: dict[str, Any] = {**JINJAS_TESTS}
-TESTS: dict[str, Any] = {name: _counted(name, _JINJAS_TESTS[name]) for name in _TESTS.split()}
-"""Tests by name."""
+_JINJA_TESTS: dict[str, Any] = {**JINJA_TESTS}
+TESTS: dict[str, Any] = {name: _counted(name, _JINJA_TESTS[name]) for name in _TESTS.split()}
+"""The tests that templates may use, by name."""

@@ -1,4 +1,4 @@
-"""What a template may cost: steps, characters and digits, counted while it runs, so that every one comes to an end."""
+"""Limits on a template's steps, output size and integer size. They are enforced at run time, so rendering ends."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
@@ -10,120 +10,117 @@ from jinja2.runtime import Context, Undefined
 from talos_stacks.machineconfig.placeholder import holds_placeholder
 
 LARGEST = 4 * 2**20
-"""Characters of a rendered file: more than any machine takes as its whole configuration."""
+"""The maximum length of a rendered file, in characters. No node accepts a larger config."""
 LONGEST = 128 * 2**10
-"""Characters of a template; compiling one takes longer than reading a file of its size."""
+"""The maximum length of a template, in characters. Compiling a template is much slower than reading a file."""
 STEPS = 1_000_000
-"""Parts of a template that one rendering may evaluate: under a second."""
-_BITS = 10_000
-"""Bits of a whole number."""
-_STRIDE = 64
-"""Characters that cost as much as a step."""
-_AS_IT_IS = "write it as it is, with | flow or beside other text with ~, and store it in the form that is needed"
+"""The maximum number of evaluation steps in one rendering, which takes under a second."""
+_MAX_INTEGER_BITS = 10_000
+_CHARACTERS_PER_STEP = 64
+_UNCHANGED_HINT = "store it in the form that you need, and output it unchanged: directly, with | flow, or joined with ~"
 _NESTED = (list, tuple, set, frozenset)
 
 
 class RefusedError(TemplateError):
-    """A value that a patch cannot hold, or a file that it cannot include.
+    """A template produced a value that is not allowed, or included a file that it may not.
 
-    `always`: it is so whatever the values, so that nobody need try it again for another node.
+    ``always`` means that the error does not depend on the values, so other nodes need not be tried.
     """
 
     def __init__(self, message: str, cure: str, *, always: bool = False) -> None:
-        """`message` follows what is between the braces."""
+        """``message`` is shown after the failing expression."""
         super().__init__(message)
         self.cure, self.always = cure, always
 
 
 class Bounded(Context):
-    """The context of one rendering, with the steps that are left."""
+    """The context of one rendering, which tracks the remaining steps."""
 
-    def __init__(self, *arguments: Any, **named: Any) -> None:
-        """Start with all of them."""
-        super().__init__(*arguments, **named)
-        self._left = STEPS
+    def __init__(self, *arguments: Any, **kwargs: Any) -> None:
+        super().__init__(*arguments, **kwargs)
+        self._remaining = STEPS
         self.holds_secrets = False
-        """Whether it has asked for any."""
+        """Whether the template has referenced a secret."""
 
     def spend(self, *values: object, steps: int = 0, reads: bool = True) -> None:
-        """Take steps, and as many as it takes to look at some values all the way down. Raises RefusedError.
+        """Charge ``steps``, plus the cost of reading ``values`` recursively. Raise RefusedError at the limit.
 
-        `reads`: what follows depends on what is in the values, and so it is refused if one holds a secret.
+        ``reads`` means that the result depends on the values' content, which is an error if one contains a secret.
         """
-        self._left -= steps
-        waiting = list(values)
-        while waiting and self._left >= len(waiting):
-            value = waiting.pop()
-            self._left -= 1
+        self._remaining -= steps
+        pending = list(values)
+        while pending and self._remaining >= len(pending):
+            value = pending.pop()
+            self._remaining -= 1
             if isinstance(value, str):
-                self._left -= len(value) // _STRIDE
+                self._remaining -= len(value) // _CHARACTERS_PER_STEP
                 if self.holds_secrets and reads and holds_placeholder(value):
                     raise looks_into_a_secret()
             elif isinstance(value, range):
-                self._left -= len(value)
+                self._remaining -= len(value)
             elif isinstance(value, Mapping):
-                waiting += [*value.keys(), *value.values()]
+                pending += [*value.keys(), *value.values()]
             elif isinstance(value, _NESTED):
-                waiting += value
-        if waiting or self._left < 0:
-            raise _too_long()
+                pending += value
+        if pending or self._remaining < 0:
+            raise _too_many_steps()
 
     def each(self, value: Any, weight: int = 1) -> Any:
-        """The items that a loop runs over, its body as many parts long as `weight`; what has no order is sorted."""
+        """Return a loop's items, charging ``weight`` steps for each. Sets are sorted."""
         if isinstance(value, Undefined):
-            return value  # raises as soon as it is looked at, and then knows its name
+            return value  # raises on first use, with its name in the error
         if isinstance(value, str):
             self.spend(value)
         weight = max(weight, 1)
-        items = list(islice(in_order(value), self._left // weight + 1))
+        items = list(islice(in_order(value), self._remaining // weight + 1))
         self.spend(steps=1 + len(items) * weight)
         return items
 
 
 def in_order(value: Any) -> Iterator[Any]:
-    """The items of a value, the same in every run."""
+    """Iterate over a value in a deterministic order."""
     return iter(sorted(value, key=str) if isinstance(value, set | frozenset) else value)
 
 
 def joined(pieces: Iterable[str]) -> str:
-    """Join the pieces of a rendering while they are few enough."""
-    found: list[str] = []
+    """Join the pieces of a rendering, enforcing the output limit."""
+    collected: list[str] = []
     size = 0
     for piece in pieces:
         size += len(piece)
         if size > LARGEST:
             raise too_large()
-        found.append(piece)
-    return "".join(found)
+        collected.append(piece)
+    return "".join(collected)
 
 
 def check_sum(operator: str, left: Any, right: Any) -> None:
-    """Refuse a sum whose result would be larger than anything that is meant."""
+    """Reject % formatting, and arithmetic whose result would be unreasonably large."""
     if operator == "%" and isinstance(left, str):
-        raise RefusedError("formats a text", "write its parts one after the other, with ~ between them")
+        raise RefusedError("uses % formatting", "concatenate the parts with ~")
     if _is_too_large(operator, left, right):
         raise too_large()
 
 
 def too_large() -> RefusedError:
-    """The refusal of what would become too large."""
-    return RefusedError(f"makes more than the {LARGEST} characters that a patch may have", "make it smaller")
+    """Return the error for output that exceeds the size limit."""
+    return RefusedError(f"produces more than the patch limit of {LARGEST} characters", "make it smaller")
 
 
 def looks_into_a_secret() -> RefusedError:
-    """The refusal of what depends on what is in a secret."""
-    return RefusedError("looks into the value of a secret or changes it", _AS_IT_IS)
+    """Return the error for an operation that depends on a secret's content."""
+    return RefusedError("inspects or modifies the value of a secret", _UNCHANGED_HINT)
 
 
-def _too_long() -> RefusedError:
-    cure = "make its loops and texts shorter; what takes much working out becomes a property in context.py"
-    return RefusedError(f"takes more than the {STEPS} steps that a patch may have", cure, always=True)
+def _too_many_steps() -> RefusedError:
+    cure = "shorten its loops and strings, or put computed values under data in the stack file"
+    return RefusedError(f"takes more than the template limit of {STEPS} steps", cure, always=True)
 
 
 def _is_too_large(operator: str, left: Any, right: Any) -> bool:
     if isinstance(left, int) and isinstance(right, int):
         bits = left.bit_length() * max(right, 0) if operator == "**" else left.bit_length() + right.bit_length()
-        return operator in ("*", "**") and bits > _BITS
+        return operator in ("*", "**") and bits > _MAX_INTEGER_BITS
     if operator != "*":
         return False
     text, times = (left, right) if isinstance(right, int) else (right, left)

@@ -1,8 +1,8 @@
-"""The environment in which templates run: a stranger's patch can be checked, rendered and previewed.
+"""The Jinja sandbox, in which an untrusted patch can be safely checked, rendered and previewed.
 
-Jinja's own sandbox keeps the names that Python uses inside; here only what is listed can be said (grammar), seen
-(visible), called and filtered with (filters), and all of it is counted (bounds). Nothing depends on time, chance, the
-environment or the order of a set.
+Jinja's own sandbox only blocks Python's internals. This one uses allowlists for syntax (``allowed_syntax``), attributes
+and calls (``allowed_attributes``) and filters (``filters``), and counts every step (``limits``). The output never
+depends on time, randomness, the environment or set order.
 """
 
 from collections.abc import Mapping
@@ -18,23 +18,23 @@ from talos_stacks.machineconfig.templates.allowed_syntax import checked
 from talos_stacks.machineconfig.templates.deprecated import find_variable
 from talos_stacks.machineconfig.templates.filters import COUNTING, FILTERS, TESTS, written
 from talos_stacks.machineconfig.templates.limits import Bounded, check_sum, looks_into_a_secret
-from talos_stacks.machineconfig.templates.undefined import Unknown
+from talos_stacks.machineconfig.templates.undefined import ExplainedUndefined
 
-_LONGEST_NAME = 60
-"""Characters of a name in a message."""
+_MAX_NAME_LENGTH = 60
+"""The maximum length of a name in a message."""
 
-_WITH_ENTRIES: Any = (Mapping, list, tuple, range, str)
+_INDEXABLE: Any = (Mapping, list, tuple, range, str)
 
 
 class Sandbox(ImmutableSandboxedEnvironment):
-    """Jinja with lists of what is allowed."""
+    """A Jinja environment that permits only allowlisted operations."""
 
     intercepted_binops = frozenset(("+", "-", "*", "/", "//", "%", "**"))
     context_class = Bounded
 
     def __init__(self, **options: Any) -> None:
-        """Take the options of Jinja that say how text is read."""
-        super().__init__(undefined=Unknown, finalize=written, optimized=False, **options)
+        """``options`` are Jinja's lexer and extension options."""
+        super().__init__(undefined=ExplainedUndefined, finalize=written, optimized=False, **options)
         self.globals = {"range": range}
         self.filters = {**FILTERS, **COUNTING}
         self.tests = TESTS
@@ -43,7 +43,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return checked(super()._parse(source, name, filename))
 
     def getattr(self, obj: Any, attribute: str) -> Any:
-        """Read what a template may see of a value."""
+        """Read an allowed attribute, or else the entry with that key."""
         if attribute in names_of(type(obj)):
             try:
                 return getattr(obj, attribute)
@@ -54,38 +54,38 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return self._item(obj, attribute)
 
     def getitem(self, obj: Any, argument: Any) -> Any:
-        """Read an entry of a map or a list, or what `getattr` would."""
+        """Read an entry of a map or list, or else an allowed attribute."""
         if isinstance(argument, str) and not isinstance(obj, Mapping):
             return self.getattr(obj, argument)
         return self._item(obj, argument)
 
     def _item(self, obj: Any, argument: Any) -> Any:
-        if any(isinstance(each, str) and holds_placeholder(each) for each in (obj, argument)):
+        if any(isinstance(operand, str) and holds_placeholder(operand) for operand in (obj, argument)):
             raise looks_into_a_secret()
-        if isinstance(obj, _WITH_ENTRIES) and isinstance(argument, str | int):
+        if isinstance(obj, _INDEXABLE) and isinstance(argument, str | int):
             try:
                 return obj[argument]
             except (LookupError, TypeError):
                 pass
         if isinstance(obj, Undefined):
-            str(obj)  # raises, with its own name
-        # For a message: text and numbers alone, as anything else could be written for ever.
-        name = str(argument)[:_LONGEST_NAME] if isinstance(argument, str | int) else "such entry"
+            str(obj)  # raises, with the undefined name in the error
+        # Show only strings and numbers in the message, since formatting anything else could take unbounded time.
+        name = str(argument)[:_MAX_NAME_LENGTH] if isinstance(argument, str | int) else "such entry"
         return self.undefined(obj=obj, name=name)
 
-    def call(self, context: Bounded, called: Any, *arguments: Any, **named: Any) -> Any:  # type: ignore[override]
-        """Call what the grammar let through; what is looked at is counted."""
-        named = {name: value for name, value in named.items() if not name.startswith("_")}  # without Jinja's own
-        of = getattr(called, "__self__", None)
-        context.spend(*arguments, *named.values(), of if isinstance(of, str) else None)
-        result = called(*arguments, **named)
+    def call(self, context: Bounded, called: Any, *arguments: Any, **kwargs: Any) -> Any:  # type: ignore[override]
+        """Make a call that the syntax check allowed, and charge for its arguments and result."""
+        kwargs = {name: value for name, value in kwargs.items() if not name.startswith("_")}  # drop Jinja's internals
+        receiver = getattr(called, "__self__", None)
+        context.spend(*arguments, *kwargs.values(), receiver if isinstance(receiver, str) else None)
+        result = called(*arguments, **kwargs)
         if isinstance(result, str) and holds_placeholder(result):
             context.holds_secrets = True
         context.spend(result, reads=False)
         return result
 
     def call_binop(self, context: Bounded, operator: str, left: Any, right: Any) -> Any:  # type: ignore[override]
-        """Do a sum, unless its result would be larger than anything that is meant."""
+        """Apply an operator, unless the result would be unreasonably large."""
         check_sum(operator, left, right)
         context.spend(left, right)
         result = super().call_binop(context, operator, left, right)
