@@ -102,7 +102,7 @@ class World:
         found = self._find(machine)
         if not isinstance(found, KubeadmMachine):
             raise ValueError(f"{found.name} is no machine of kubeadm's")
-        successor = self._world.find(found.part.address)
+        successor = self._world.find(found.node.address)
         if successor and successor.describe()["stage"] == "maintenance":
             await successor.delete()
         self._refuse_taken(found)
@@ -131,7 +131,7 @@ class World:
     def is_ready(self, address: str) -> bool:
         """Tell whether the Kubernetes API of a machine is ready, as a load balancer that asks /readyz knows."""
         old, machine = self._old_at(address), self._world.find(address)
-        kubeapi = old.plane if old else machine and machine.session and machine.session.kubeapi
+        kubeapi = old.control_plane if old else machine and machine.session and machine.session.kubeapi
         return bool(kubeapi and kubeapi.running)
 
     async def status(self) -> dict[str, Any]:
@@ -172,8 +172,8 @@ class World:
 
     def _refuse_taken(self, machine: MachineView | KubeadmMachine) -> None:
         """An old machine does not come back where another one has taken its place."""
-        if isinstance(machine, KubeadmMachine) and (other := self._world.find(machine.part.address)):
-            raise ValueError(f"{machine.name} stays off: its address {machine.part.address} is {other.name}'s now")
+        if isinstance(machine, KubeadmMachine) and (other := self._world.find(machine.node.address)):
+            raise ValueError(f"{machine.name} stays off: its address {machine.node.address} is {other.name}'s now")
 
     def _find(self, name: str) -> MachineView | KubeadmMachine:
         found = self._world.find(name) or (self.kubeadm and self.kubeadm.find(name))

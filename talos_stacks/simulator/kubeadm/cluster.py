@@ -49,12 +49,12 @@ class Cluster:
         site.simulation.journal.keep_secret([site.token, site.token.partition(".")[2]])
         first, *others = site.description.control_planes
         await self._kubeadm.write(first, site.root(first), None)
-        await asyncio.gather(*(self._kubeadm.write(part, site.root(part), site.root(first)) for part in others))
-        for part in site.description.parts:
-            site.root(part).mkdir(parents=True, mode=0o700, exist_ok=True)
-            name = f"kubeadm-{part.name}" if part.name in self._reserved_names else part.name
-            self.machines.append(KubeadmMachine(part, name, site))
-        founder = self.machines[site.description.parts.index(first)]
+        await asyncio.gather(*(self._kubeadm.write(node, site.root(node), site.root(first)) for node in others))
+        for node in site.description.nodes:
+            site.root(node).mkdir(parents=True, mode=0o700, exist_ok=True)
+            name = f"kubeadm-{node.name}" if node.name in self._reserved_names else node.name
+            self.machines.append(KubeadmMachine(node, name, site))
+        founder = self.machines[site.description.nodes.index(first)]
         for machine in self.machines:
             await machine.power_on()
         if self._vip:
@@ -89,13 +89,15 @@ class Cluster:
         (folder / "token").write_text(f"{self._site.token}\n")
 
     async def _allow_joining(self, machine: KubeadmMachine) -> None:
-        plane = machine.plane
-        assert plane  # noqa: S101 - a control plane
-        while not plane.running or (self._vip and not any(m.plane and m.plane.vips for m in self.machines)):
+        control_plane = machine.control_plane
+        assert control_plane  # noqa: S101 - a control plane
+        while not control_plane.running or (
+            self._vip and not any(m.control_plane and m.control_plane.vips for m in self.machines)
+        ):
             await asyncio.sleep(0.1)
         for path, new in objects():
-            await plane.call(path, "POST", new)
-        await self._kubeadm.create_bootstrap_token(machine.part, machine.root)
+            await control_plane.call(path, "POST", new)
+        await self._kubeadm.create_bootstrap_token(machine.node, machine.root)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
@@ -105,17 +107,19 @@ class Cluster:
     def _on_fault_change(self, name: str, fault: str, on: bool) -> None:
         if machine := self.find(name):
             machine.record("fault", fault=fault, on=on)
-            serving = next((other for other in self.machines if other.plane and other.plane.running), None)
-            if fault == "token-expired" and serving and serving.plane:
+            serving = next(
+                (other for other in self.machines if other.control_plane and other.control_plane.running), None
+            )
+            if fault == "token-expired" and serving and serving.control_plane:
                 self._spawn(
-                    self._expire_token(serving.plane)
+                    self._expire_token(serving.control_plane)
                     if on
-                    else self._kubeadm.create_bootstrap_token(serving.part, serving.root)
+                    else self._kubeadm.create_bootstrap_token(serving.node, serving.root)
                 )
 
-    async def _expire_token(self, plane: KubeadmControlPlane) -> None:
+    async def _expire_token(self, control_plane: KubeadmControlPlane) -> None:
         """Expire the bootstrap token now. The controller manager then deletes it, like any expired token."""
         path = f"/api/v1/namespaces/kube-system/secrets/bootstrap-token-{self._site.token.partition('.')[0]}"
         patch = {"stringData": {"expiration": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}}
-        while (response := await plane.call(path, "PATCH", patch)) is None or response.status >= 500:
+        while (response := await control_plane.call(path, "PATCH", patch)) is None or response.status >= 500:
             await asyncio.sleep(1.0)  # another fault may have left etcd without a leader

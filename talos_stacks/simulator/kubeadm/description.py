@@ -34,7 +34,7 @@ class NodeSpec:
 class ClusterSpec:
     """A kubeadm cluster. ``endpoint`` is ``host:port``; ``overrides`` is the user's ClusterConfiguration, if any."""
 
-    parts: tuple[NodeSpec, ...]
+    nodes: tuple[NodeSpec, ...]
     endpoint: str
     kubernetes: str
     pod_subnets: Sequence[str] = ()
@@ -45,7 +45,7 @@ class ClusterSpec:
     @property
     def control_planes(self) -> list[NodeSpec]:
         """The control plane nodes. The first one initializes the cluster."""
-        return [part for part in self.parts if part.is_control_plane]
+        return [node for node in self.nodes if node.is_control_plane]
 
     @property
     def ca_folder(self) -> Path | None:
@@ -53,7 +53,7 @@ class ClusterSpec:
         directory = str(self.overrides.get("certificatesDir") or PKI)
         return None if directory == PKI else Path(directory)
 
-    def documents(self, part: NodeSpec, token: str, certificates: str = PKI) -> str:
+    def documents(self, node: NodeSpec, token: str, certificates: str = PKI) -> str:
         """Return kubeadm's configuration for one node, as YAML documents in JSON syntax.
 
         Without a user's ClusterConfiguration, the API server certificates include localhost, which Talos kubelets need.
@@ -77,8 +77,8 @@ class ClusterSpec:
         init = {
             "apiVersion": API,
             "kind": "InitConfiguration",
-            "localAPIEndpoint": {"advertiseAddress": part.address, "bindPort": 6443},
-            "nodeRegistration": {"name": part.name, "criSocket": socket},
+            "localAPIEndpoint": {"advertiseAddress": node.address, "bindPort": 6443},
+            "nodeRegistration": {"name": node.name, "criSocket": socket},
             "bootstrapTokens": [{"token": token, "ttl": "0s", "groups": list(GROUPS)}],
         }
         return "\n---\n".join(map(json.dumps, (init, cluster)))

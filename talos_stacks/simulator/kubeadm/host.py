@@ -12,11 +12,11 @@ _ROLE = "node-role.kubernetes.io/control-plane"
 
 
 class KubeadmHost:
-    """Implements the kubelet's ``Host`` protocol. ``plane`` is None on a worker."""
+    """Implements the kubelet's ``Host`` protocol. ``control_plane`` is None on a worker."""
 
-    def __init__(self, part: NodeSpec, lab_name: str, site: Site, plane: KubeadmControlPlane | None) -> None:
+    def __init__(self, node: NodeSpec, lab_name: str, site: Site, control_plane: KubeadmControlPlane | None) -> None:
         """``lab_name`` is the machine's name in the journal."""
-        self._node, self._lab_name, self._site, self._control_plane = part, lab_name, site, plane
+        self._node, self._lab_name, self._site, self._control_plane = node, lab_name, site, control_plane
         first = site.root(site.description.control_planes[0])
         self._authority = (first / "etc/kubernetes/pki/ca.crt").read_bytes()
 

@@ -21,14 +21,16 @@ async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: Ma
     reported = False
     while True:
         eligible = [
-            machine for machine in machines if machine.plane and machine.plane.running and not machine.fault(OFF)
+            machine
+            for machine in machines
+            if machine.control_plane and machine.control_plane.running and not machine.fault(OFF)
         ]
         if holder and holder not in eligible:
-            if holder.plane:
-                holder.plane.release(ip)
+            if holder.control_plane:
+                holder.control_plane.release(ip)
             holder.record("vip-released", ip=ip)
             holder = None
-        if eligible and not holder and eligible[0].plane and await eligible[0].plane.hold(ip):
+        if eligible and not holder and eligible[0].control_plane and await eligible[0].control_plane.hold(ip):
             holder = eligible[0]
             holder.record("vip-taken", ip=ip)
         rival = next(_talos_candidates(ip, simulation), "") if holder else ""

@@ -18,26 +18,26 @@ from talos_stacks.simulator.machine.services.etcd_process import peer_url
 
 
 class KubeadmMachine(PoweredMachine):
-    """Owns the files below ``root``. The Node is named ``part.name``, which may differ from the name in the lab."""
+    """Owns the files below ``root``. The Node is named ``node.name``, which may differ from the name in the lab."""
 
-    def __init__(self, part: NodeSpec, name: str, site: Site) -> None:
+    def __init__(self, node: NodeSpec, name: str, site: Site) -> None:
         """Create the machine, powered off. The files of a control plane node must exist already."""
         super().__init__(name, site.simulation)
-        self.part, self._site = part, site
+        self.node, self._site = node, site
         self.member = 0
-        self.root = site.root(part)
+        self.root = site.root(node)
         self.etcd: StackedEtcd | None = None
-        self.plane: KubeadmControlPlane | None = None
-        if part.is_control_plane:
-            self.plane = KubeadmControlPlane(
-                self.root, part.address, site.programs, site.simulation.clock, self._record_apiserver_up
+        self.control_plane: KubeadmControlPlane | None = None
+        if node.is_control_plane:
+            self.control_plane = KubeadmControlPlane(
+                self.root, node.address, site.programs, site.simulation.clock, self._record_apiserver_up
             )
             child = ChildProcess(site.etcd, self.root / "etcd.log")
             pki = self.root / "etc/kubernetes/pki"
-            founder = part is site.description.control_planes[0]
-            self.etcd = StackedEtcd(self, site.simulation.members, child, pki, part.address, founder=founder)
-        self.kubelet = PodlessKubelet(KubeadmHost(part, name, site, self.plane), site.simulation.clock)
-        self.record("registered", address=part.address, kubeadm=True)
+            founder = node is site.description.control_planes[0]
+            self.etcd = StackedEtcd(self, site.simulation.members, child, pki, node.address, founder=founder)
+        self.kubelet = PodlessKubelet(KubeadmHost(node, name, site, self.control_plane), site.simulation.clock)
+        self.record("registered", address=node.address, kubeadm=True)
 
     async def power_on(self) -> None:
         """Power the machine on, unless it is on already."""
@@ -46,8 +46,8 @@ class KubeadmMachine(PoweredMachine):
 
     async def shut_down(self) -> None:
         """Shut down like `sudo poweroff`: the API server finishes its in-flight requests."""
-        if self.plane and self._task:
-            await self.plane.stop()
+        if self.control_plane and self._task:
+            await self.control_plane.stop()
         await self.power_off()
 
     async def join(self) -> None:
@@ -57,7 +57,7 @@ class KubeadmMachine(PoweredMachine):
         if self.etcd:
             self.member = 0
             shutil.rmtree(self.root / "var/lib/etcd", ignore_errors=True)
-            others = (part.address for part in self._site.description.control_planes if part != self.part)
+            others = (node.address for node in self._site.description.control_planes if node != self.node)
             self.etcd.join([*others])
         await self.power_on()
 
@@ -72,20 +72,20 @@ class KubeadmMachine(PoweredMachine):
         etcd = self.etcd
         state = "Running" if etcd and etcd.alive else "Stopped"
         return {
-            "uuid": f"kubeadm-{self.part.name}",
+            "uuid": f"kubeadm-{self.node.name}",
             "name": self.name,
-            "address": self.part.address,
+            "address": self.node.address,
             "mac": "",
             "platform": "kubeadm",
             "stage": self.stage,
-            "role": self.part.role,
-            "hostname": self.part.name,
+            "role": self.node.role,
+            "hostname": self.node.name,
             "cluster": str(self._site.description.overrides.get("clusterName", "kubernetes")),
             "talos": "-",
             "schematic": "",
             "etcd": {"state": state, "healthy": etcd.healthy, "member": f"{self.member:016x}"} if etcd else None,
             "joined": self.kubelet.joined,
-            "vips": self.plane.vips if self.plane else [],
+            "vips": self.control_plane.vips if self.control_plane else [],
             "faults": self.simulation.faults.active(self.name),
         }
 
@@ -96,27 +96,29 @@ class KubeadmMachine(PoweredMachine):
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self.kubelet.run())
-                if self.etcd and self.plane:
+                if self.etcd and self.control_plane:
                     stalls = partial(self.fault_value, "etcd-slow", "stalls")
-                    tasks.create_task(self.etcd.run(self._etcd_arguments(self.plane), self.simulation.clock, stalls))
-                    tasks.create_task(self._run_control_plane(self.etcd, self.plane))
+                    tasks.create_task(
+                        self.etcd.run(self._etcd_arguments(self.control_plane), self.simulation.clock, stalls)
+                    )
+                    tasks.create_task(self._run_control_plane(self.etcd, self.control_plane))
         finally:
             self.kubelet.kill()
             if self.etcd:
                 await self.etcd.kill()
 
-    async def _run_control_plane(self, etcd: StackedEtcd, plane: KubeadmControlPlane) -> None:
+    async def _run_control_plane(self, etcd: StackedEtcd, control_plane: KubeadmControlPlane) -> None:
         while not etcd.healthy:  # without etcd, the API server would exit and restart only much later
             await asyncio.sleep(0.1)
-        await plane.supervise()
+        await control_plane.supervise()
 
-    def _etcd_arguments(self, plane: KubeadmControlPlane) -> dict[str, str]:
+    def _etcd_arguments(self, control_plane: KubeadmControlPlane) -> dict[str, str]:
         """Return the manifest's arguments, changed so that all members start together. kubeadm adds them one by one.
 
         The peer client certificate has no IP SAN, because on loopback a connection can come from any of the addresses.
         """
-        arguments = dict(plane.pods[manifests.ETCD].arguments(self.root, self.part.address))
-        initial_members = (f"{part.name}={peer_url(part.address)}" for part in self._site.description.control_planes)
+        arguments = dict(control_plane.pods[manifests.ETCD].arguments(self.root, self.node.address))
+        initial_members = (f"{node.name}={peer_url(node.address)}" for node in self._site.description.control_planes)
         client = self.root / "etc/kubernetes/pki/apiserver-etcd-client"
         return arguments | {
             "initial-cluster": ",".join(initial_members),

@@ -24,7 +24,7 @@ class Kubeadm:
     def __init__(self, program: Path, description: ClusterSpec, token: str) -> None:
         self._program, self._spec, self._token = program, description, token
 
-    async def write(self, part: NodeSpec, root: Path, first: Path | None) -> None:
+    async def write(self, node: NodeSpec, root: Path, first: Path | None) -> None:
         """Write the PKI, kubeconfigs and manifests of a control plane node.
 
         ``first`` is the root of the first node, whose CAs are copied. For the first node itself it is None, and the CAs
@@ -38,33 +38,33 @@ class Kubeadm:
             for name in _SHARED:
                 for suffix in ("crt", "key") if name != "sa" else ("pub", "key"):
                     shutil.copy2(shared / f"{name}.{suffix}", pki / f"{name}.{suffix}")
-        certs_config = self._write_configuration(part, root, "certificates", str(pki))
+        certs_config = self._write_configuration(node, root, "certificates", str(pki))
         await self._phase("certs", "all", config=certs_config)
         await self._phase("kubeconfig", "all", config=certs_config, kubeconfig_dir=str(kubernetes))
         if first:
             (kubernetes / _SUPER_ADMIN).unlink()  # only the first node has this file
-        manifests_config = self._write_configuration(part, root, "manifests")
+        manifests_config = self._write_configuration(node, root, "manifests")
         for phase in (("control-plane", "all"), ("etcd", "local")):
             await self._phase(*phase, config=manifests_config, dry_run="true", dry_run_dir=manifests)
 
-    async def create_bootstrap_token(self, part: NodeSpec, root: Path) -> None:
+    async def create_bootstrap_token(self, node: NodeSpec, root: Path) -> None:
         """Create the bootstrap token and its RBAC rules."""
-        await self._admin_phase(part, root, "bootstrap-token")
+        await self._admin_phase(node, root, "bootstrap-token")
 
-    async def install_addons(self, part: NodeSpec, root: Path) -> None:
+    async def install_addons(self, node: NodeSpec, root: Path) -> None:
         """Upload the configuration and install CoreDNS and kube-proxy. The Node must exist."""
-        await self._admin_phase(part, root, "upload-config", "all")
-        await self._admin_phase(part, root, "addon", "all")
+        await self._admin_phase(node, root, "upload-config", "all")
+        await self._admin_phase(node, root, "addon", "all")
 
-    async def _admin_phase(self, part: NodeSpec, root: Path, *phase: str) -> None:
+    async def _admin_phase(self, node: NodeSpec, root: Path, *phase: str) -> None:
         files = [root / "etc/kubernetes" / name for name in (_SUPER_ADMIN, "admin.conf")]
         kubeconfig = next(str(file) for file in files if file.exists())
-        await self._phase(*phase, config=self._write_configuration(part, root, "manifests"), kubeconfig=kubeconfig)
+        await self._phase(*phase, config=self._write_configuration(node, root, "manifests"), kubeconfig=kubeconfig)
 
-    def _write_configuration(self, part: NodeSpec, root: Path, name: str, *certificates: str) -> str:
+    def _write_configuration(self, node: NodeSpec, root: Path, name: str, *certificates: str) -> str:
         file = root / f"{name}.yaml"
         file.touch(mode=0o600)
-        file.write_text(self._spec.documents(part, self._token, *certificates))
+        file.write_text(self._spec.documents(node, self._token, *certificates))
         return str(file)
 
     async def _phase(self, *phase: str, dry_run_dir: Path | None = None, **options: str) -> None:

@@ -48,12 +48,12 @@ def runs_older_etcd(configuration: Mapping[str, Any]) -> bool:
 
 def description(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> ClusterSpec:
     """Return the stack's kubeadm cluster at this Kubernetes version. Raises LabError if it has no control plane."""
-    parts = tuple(
+    nodes = tuple(
         NodeSpec(str(entry["name"]), str(entry["address"]), str(entry.get("role", ""))) for entry in stack.kubeadm
     )
     network = stack.cluster.get("network") or {}
     spec = ClusterSpec(
-        parts,
+        nodes,
         f"{stack.endpoint_host}:{stack.endpoint_port}",
         kubernetes,
         network.get("podSubnets") or (),

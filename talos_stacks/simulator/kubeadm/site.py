@@ -31,6 +31,6 @@ class Site:
         """The folder that holds the files of all machines."""
         return self.simulation.workdir / "kubeadm"
 
-    def root(self, part: NodeSpec) -> Path:
+    def root(self, node: NodeSpec) -> Path:
         """Return the folder that is ``/`` on a machine."""
-        return self.folder / part.name
+        return self.folder / node.name

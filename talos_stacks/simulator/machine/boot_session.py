@@ -55,7 +55,7 @@ class BootSession:
         self.settings = read(self.text) if self.text else Settings(())
         self.stage = status.BOOTING
         self.running = False  # the configuration is in effect, and the machine is visible to its peers
-        self.ending: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self.ended_with: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         self.actor = ""
         self.sequences = sequences.Sequences(self)
         self.upgrading = asyncio.Lock()
@@ -138,7 +138,7 @@ class BootSession:
         self._reconcile()
         self.spawn(self.api_port.open())
         self.sequences.start(sequences.BOOT, "", lambda: boot(self))
-        outcome = await self.ending
+        outcome = await self.ended_with
         if self.stage == "installing":  # a reboot for a new configuration waits for the installation to finish
             await self.sequences.finish()
         return outcome
@@ -169,9 +169,9 @@ class BootSession:
 
     def end(self, outcome: str, actor: str = "") -> None:
         """End the session with REBOOT or SHUTDOWN for the call with ID ``actor``. Only the first request counts."""
-        if not self.ending.done():
+        if not self.ended_with.done():
             self.actor = actor
-            self.ending.set_result(outcome)
+            self.ended_with.set_result(outcome)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Run a task until the session ends. An exception in it is recorded in the journal."""
@@ -217,7 +217,7 @@ class BootSession:
             self.simulation.discovery.refresh(self)
         self.running = False
         if not power_loss:
-            is_shutdown = self.ending.done() and self.ending.result() == SHUTDOWN
+            is_shutdown = self.ended_with.done() and self.ended_with.result() == SHUTDOWN
             await self.enter_stage("shutting_down" if is_shutdown else "rebooting")
             await self.stop_services()
         for task in list(self._tasks):

@@ -25,7 +25,7 @@ def read_spec(configuration: dict[str, Any], **changes: Any) -> ClusterSpec:
 
 
 def cluster_configuration(spec: ClusterSpec) -> dict[str, Any]:
-    _, cluster = spec.documents(spec.parts[0], "abcdef.0123456789abcdef").split("\n---\n")
+    _, cluster = spec.documents(spec.nodes[0], "abcdef.0123456789abcdef").split("\n---\n")
     config: dict[str, Any] = json.loads(cluster)
     return config
 

@@ -114,7 +114,7 @@ async def test_drop_fault_loses_every_nth_request(lab: Lab) -> None:
         await lab.call(machine, "Reboot")
     assert lab.events("call")[-1]["lost"]
     await lab.call(machine, "Version")
-    assert machine.session and not machine.session.ending.done()
+    assert machine.session and not machine.session.ended_with.done()
 
 
 async def test_drop_fault_can_lose_only_the_response(lab: Lab) -> None:

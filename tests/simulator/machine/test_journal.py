@@ -54,9 +54,9 @@ def test_key_lines_are_redacted_without_pem_header(tmp_path: Path) -> None:
     journal = Journal(tmp_path / "journal.jsonl")
     journal.keep_secret([base64.b64encode(KEY.encode()).decode()])
     journal.record(
-        "call", said=["so: MC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF", "nothing of interest"]
+        "call", output=["so: MC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF", "nothing of interest"]
     )
-    assert lines(journal)[0]["said"] == ["so: [redacted]", "nothing of interest"]
+    assert lines(journal)[0]["output"] == ["so: [redacted]", "nothing of interest"]
 
 
 def test_entries_after_close_are_dropped(tmp_path: Path) -> None:

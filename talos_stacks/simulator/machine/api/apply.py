@@ -52,7 +52,7 @@ def _apply_in_maintenance_service(
 def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
     request: ApplyConfigurationRequest = call.request
     rebooting = session.applied_with_reboot and _minor(session) >= releases.APPLY_ONCE
-    if rebooting or session.ending.done():
+    if rebooting or session.ended_with.done():
         raise GRPCError(
             Status.FAILED_PRECONDITION,
             "configuration was already applied and node is rebooting, "

@@ -72,7 +72,7 @@ async def watch(call: Call) -> AsyncIterator[cosi_pb2.WatchResponse]:
     previous: dict[str, cosi_pb2.Resource] = {}
     first = True
     yield cosi_pb2.WatchResponse()  # acknowledges that the watch is established
-    while not call.session.ending.done():
+    while not call.session.ended_with.done():
         current = {
             r.metadata.id: r for r in _resources(call) if not request.HasField("id") or r.metadata.id == request.id
         }

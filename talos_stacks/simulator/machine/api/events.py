@@ -25,7 +25,7 @@ async def events(call: Call) -> AsyncIterator[Event]:
     previous = b"" if tail else _status(session)
     sent = 0 if tail else len(sequences.events)
     while True:
-        ended = session.ending.done()
+        ended = session.ended_with.done()
         if (current := _status(session)) != previous:
             previous = current
             yield _event("MachineStatusEvent", current, len(sequences.events))

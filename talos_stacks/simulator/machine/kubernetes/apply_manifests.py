@@ -17,9 +17,9 @@ _OK, _CREATED, _NOT_FOUND = 200, 201, 404
 class ManifestApplier:
     """Applies the manifests once for each configuration of a machine."""
 
-    def __init__(self, session: BootContext, plane: ControlPlaneProcesses) -> None:
+    def __init__(self, session: BootContext, control_plane: ControlPlaneProcesses) -> None:
         self._session = session
-        self._control_plane = plane
+        self._control_plane = control_plane
         self._applied: Settings | None = None
         self._kinds: dict[str, dict[str, Object]] = {}
 

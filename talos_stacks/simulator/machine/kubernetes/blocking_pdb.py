@@ -10,17 +10,17 @@ _BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 _EXISTS, _GONE = (201, 409), (200, 404)
 
 
-async def reconcile_blocking_pdbs(simulation: MachineWorld, plane: ControlPlaneProcesses) -> None:
+async def reconcile_blocking_pdbs(simulation: MachineWorld, control_plane: ControlPlaneProcesses) -> None:
     """Create the pod and budget for machines with the fault, and delete them for others. The next call retries."""
     for machine in simulation.machines.values():
         has_fault = machine.fault(_FAULT)
-        if has_fault and machine.name not in simulation.blocked_by_pdb and await _create(machine, plane):
+        if has_fault and machine.name not in simulation.blocked_by_pdb and await _create(machine, control_plane):
             simulation.blocked_by_pdb.add(machine.name)
-        elif not has_fault and machine.name in simulation.blocked_by_pdb and await _delete(machine, plane):
+        elif not has_fault and machine.name in simulation.blocked_by_pdb and await _delete(machine, control_plane):
             simulation.blocked_by_pdb.discard(machine.name)
 
 
-async def _create(machine: MachineView, plane: ControlPlaneProcesses) -> bool:
+async def _create(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
     session, name = machine.session, _name(machine)
     if session is None or not session.kubelet.joined:
         return False
@@ -28,16 +28,16 @@ async def _create(machine: MachineView, plane: ControlPlaneProcesses) -> bool:
     container = {"name": "held", "image": "registry.example.internal/held:1"}
     budget = {"minAvailable": 1, "selector": {"matchLabels": {"app": name}}}
     responses = (
-        await plane.call(_BUDGETS, "POST", {"metadata": {"name": name}, "spec": budget}),
-        await plane.call(
+        await control_plane.call(_BUDGETS, "POST", {"metadata": {"name": name}, "spec": budget}),
+        await control_plane.call(
             _PODS, "POST", {"metadata": metadata, "spec": {"nodeName": session.hostname, "containers": [container]}}
         ),
     )
     return all(response and response.status in _EXISTS for response in responses)
 
 
-async def _delete(machine: MachineView, plane: ControlPlaneProcesses) -> bool:
-    responses = [await plane.call(f"{path}/{_name(machine)}", "DELETE") for path in (_BUDGETS, _PODS)]
+async def _delete(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
+    responses = [await control_plane.call(f"{path}/{_name(machine)}", "DELETE") for path in (_BUDGETS, _PODS)]
     return all(response and response.status in _GONE for response in responses)
 
 

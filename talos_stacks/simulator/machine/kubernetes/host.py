@@ -118,9 +118,9 @@ class TalosHost:
 
     async def label_node(self) -> None:
         """Label the Node. Only a control plane node can, because it has the CA key."""
-        if isinstance(plane := self._session.kubeapi, ControlPlane):
+        if isinstance(control_plane := self._session.kubeapi, ControlPlane):
             labels = {"metadata": {"labels": self.node()["metadata"]["labels"]}}
-            await plane.call(f"/api/v1/nodes/{self.name}", "PATCH", labels)
+            await control_plane.call(f"/api/v1/nodes/{self.name}", "PATCH", labels)
 
     def on_joined(self) -> None:
         """Record the join in the journal."""
