@@ -19,7 +19,6 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inve
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import cordon, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.clients.kubernetes.static_pods import StaticPod, static_pods
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.lifecycle.errors import Refused
@@ -32,6 +31,7 @@ from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.tools.kubernetes import programs
 from talos_stacks.versions import Contract
 from tests.checkout import ROOT
+from tests.clients.kubernetes.static_pods import StaticPod, static_pods
 from tests.lifecycle.talos_upgrade.test_run import Way
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
