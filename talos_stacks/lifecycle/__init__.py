@@ -1,1 +1,5 @@
-"""The project's own provider: what the Talos provider cannot do, as resources whose changes go on after a kill."""
+"""Day-2 operations that the Talos provider lacks, and the ``talos-lifecycle`` Pulumi provider that exposes them.
+
+Each operation has a package whose docstring lists its steps. Operations derive their next step from the observed state
+of the cluster, so an interrupted update resumes where it stopped. ``node`` has the building blocks that they share.
+"""

@@ -1,5 +1,5 @@
-"""What the provider says no to."""
+"""The error of a failed lifecycle operation."""
 
 
-class Refused(Exception):  # noqa: N818 - an answer, not a fault of the provider
-    """What cannot be done: the text is for people, without a secret in it."""
+class Refused(Exception):  # noqa: N818
+    """An operation was rejected or failed. The message is shown without a traceback, and contains no secrets."""

@@ -1,4 +1,4 @@
-"""What goes before a foundation, as a resource; and how clusters mark the addresses that they reserve there."""
+"""Inputs of the Guard resource, and the tags that clusters put on the addresses that they reserve."""
 
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -8,25 +8,25 @@ from typing import Any
 from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
 
 MARK = "talos-stacks"
-"""The tag that is looked for."""
+"""The tag that the guard searches for."""
 _STACK = "stack="
-_KINDS: Kinds = {"network": str, "gateway": (str, NoneType)}
+_TYPES: Kinds = {"network": str, "gateway": (str, NoneType)}
 
 
 def marks_of(stack: str) -> tuple[str, str]:
-    """Return the tags of what a cluster of a stack reserves."""
+    """Return the tags for the resources that a stack's cluster reserves."""
     return MARK, f"{_STACK}{stack}"
 
 
 def stack_in(tags: Sequence[str]) -> str:
-    """Return the stack that has reserved something, from its tags."""
+    """Return the name of the stack in a resource's tags."""
     return next((tag.removeprefix(_STACK) for tag in tags if tag.startswith(_STACK)), "another stack")
 
 
-failures = partial(mistakes, kinds=_KINDS, resource="Guard")
-"""Yields what is wrong with inputs."""
+failures = partial(mistakes, kinds=_TYPES, resource="Guard")
+"""Yields the property and the reason for each invalid input."""
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return what differs of the network that a cluster is in, and of its way out."""
-    return [name for name in _KINDS if state.get(name) != inputs.get(name)]
+    """Return which of the network and the gateway have changed."""
+    return [name for name in _TYPES if state.get(name) != inputs.get(name)]

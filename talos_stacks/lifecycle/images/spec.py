@@ -1,4 +1,4 @@
-"""The file of a boot image in a bucket, as a resource: what it is given, and what another one is."""
+"""Inputs of the ImageFile resource, a boot image in a bucket."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -7,14 +7,14 @@ from typing import Any, Self
 
 from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
 
-_KINDS: Kinds = {"url": str, "endpoint": str, "region": str, "bucket": str, "key": str, "largest": int}
+_TYPES: Kinds = {"url": str, "endpoint": str, "region": str, "bucket": str, "key": str, "largest": int}
 PLACE = ("endpoint", "bucket", "key")
-"""Where the file is. Its key says which image it is, so another URL is the same file from somewhere else."""
+"""The properties that locate the file. The key identifies the image, so a new URL is only a new source for it."""
 
 
 @dataclass(frozen=True)
 class ImageFile:
-    """``url`` is where the image is had from; ``largest`` is the smallest disk in bytes that is made from it."""
+    """An image to upload. ``url`` is its source. ``largest`` is the size in bytes of the smallest disk that uses it."""
 
     url: str
     endpoint: str
@@ -25,19 +25,19 @@ class ImageFile:
 
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> Self:
-        """Take properties of the resource."""
-        return cls(**{name: values[name] for name in _KINDS})
+        """Build it from the resource's properties."""
+        return cls(**{name: values[name] for name in _TYPES})
 
     @property
     def place(self) -> str:
-        """Where it is, for people."""
+        """The file's ``s3://`` URL, for messages."""
         return f"s3://{self.bucket}/{self.key}"
 
 
-failures = partial(mistakes, kinds=_KINDS, resource="ImageFile")
-"""Yields what is wrong with inputs."""
+failures = partial(mistakes, kinds=_TYPES, resource="ImageFile")
+"""Yields the property and the reason for each invalid input."""
 
 
 def moved(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return what puts the file elsewhere."""
+    """Return the changed properties that give the file a new location."""
     return [name for name in PLACE if state.get(name) != inputs.get(name)]

@@ -1,4 +1,4 @@
-"""Brings a boot image into object storage: looked at before, streamed, and there under its name only when whole."""
+"""Stream a boot image into object storage. It is validated first, and only appears in the bucket when complete."""
 
 import hashlib
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -18,33 +18,33 @@ from talos_stacks.lifecycle.images.spec import ImageFile
 
 Report = Callable[[str], None]
 _CHECKSUM = ".sha256"
-"""What the name of a file ends with that has the checksum of another. It is written last, so both are whole."""
-_PATIENCE = httpx.Timeout(30, read=600)
-"""Seconds; the Image Factory makes an image when somebody asks for it first."""
+"""The suffix of the checksum file. It is written last, so its presence proves that the image is complete."""
+_TIMEOUT = httpx.Timeout(30, read=600)
+"""Seconds. Reads can take long, because the Image Factory builds an image on its first request."""
 
 
 async def upload(file: ImageFile, keys: Mapping[str, str], report: Report) -> str:
-    """Return the SHA-256 of the file, uploaded now or by an earlier run. Raises Refused before anything is uploaded."""
+    """Upload the image unless an earlier update has, and return its SHA-256. Raises Refused."""
     store = _store(file, keys)
-    async with httpx.AsyncClient(timeout=_PATIENCE, follow_redirects=True) as client:
-        with _saying(file):
-            head, size = await _look(client, file.url)
-            if wrong := fault(head, file.largest):
-                raise Refused(f"{file.url} {wrong}; nothing was uploaded")
-            if known := await _there(store, file.key, size):
-                report(f"{file.place} is there already, with {size} bytes")
-                return known
-            source = _Source(client, file.url)
+    async with httpx.AsyncClient(timeout=_TIMEOUT, follow_redirects=True) as client:
+        with _translate_errors(file):
+            head, size = await _read_header(client, file.url)
+            if problem := fault(head, file.largest):
+                raise Refused(f"{file.url} {problem}; nothing was uploaded")
+            if existing := await _existing_checksum(store, file.key, size):
+                report(f"{file.place} is already uploaded ({size} bytes)")
+                return existing
+            source = _Download(client, file.url)
             async with saying(report, lambda waited: f"{source.done * 100 // size} % uploaded after {waited:.0f} s"):
-                await obstore.put_async(store, file.key, source.pieces())
+                await obstore.put_async(store, file.key, source.chunks())
             checksum = source.checksum.hexdigest()
             await obstore.put_async(store, f"{file.key}{_CHECKSUM}", f"{checksum}  {file.key}\n".encode())
     return checksum
 
 
 async def remove(file: ImageFile, keys: Mapping[str, str]) -> None:
-    """Take the file away; one that is gone is no error."""
-    with _saying(file):
+    """Delete the image and its checksum file. Missing files are ignored."""
+    with _translate_errors(file):
         for key in (f"{file.key}{_CHECKSUM}", file.key):
             try:
                 await obstore.delete_async(_store(file, keys), key)
@@ -52,54 +52,56 @@ async def remove(file: ImageFile, keys: Mapping[str, str]) -> None:
                 continue
 
 
-class _Source:
-    """What is downloaded, counted and summed while it goes through."""
+class _Download:
+    """A download that counts and hashes its bytes as they pass through."""
 
     def __init__(self, client: httpx.AsyncClient, url: str) -> None:
         self.done = 0
         self.checksum = hashlib.sha256()
         self._client, self._url = client, url
 
-    async def pieces(self) -> AsyncIterator[bytes]:
-        """Yield it piece by piece; one that ends early raises, and then nothing is there."""
-        async with self._client.stream("GET", self._url) as answer:
-            answer.raise_for_status()
-            async for piece in answer.aiter_bytes():
-                self.done += len(piece)
-                self.checksum.update(piece)
-                yield piece
+    async def chunks(self) -> AsyncIterator[bytes]:
+        """Yield the chunks. A truncated download raises, which aborts the upload."""
+        async with self._client.stream("GET", self._url) as response:
+            response.raise_for_status()
+            async for chunk in response.aiter_bytes():
+                self.done += len(chunk)
+                self.checksum.update(chunk)
+                yield chunk
 
 
-async def _look(client: httpx.AsyncClient, url: str) -> tuple[bytes, int]:
-    """Return how a file begins, and its size in bytes. A server that knows no ranges is not listened to for longer."""
-    async with client.stream("GET", url, headers={"Range": f"bytes=0-{HEAD - 1}"}) as answer:
-        answer.raise_for_status()
+async def _read_header(client: httpx.AsyncClient, url: str) -> tuple[bytes, int]:
+    """Return a file's first bytes and its size. If the server ignores the Range header, stop reading early."""
+    async with client.stream("GET", url, headers={"Range": f"bytes=0-{HEAD - 1}"}) as response:
+        response.raise_for_status()
         head = b""
-        async for piece in answer.aiter_bytes():
-            head += piece
+        async for chunk in response.aiter_bytes():
+            head += chunk
             if len(head) >= HEAD:
                 break
-        total = answer.headers.get("Content-Range", "").rpartition("/")[2] or answer.headers.get("Content-Length", "")
+        total = response.headers.get("Content-Range", "").rpartition("/")[2] or response.headers.get(
+            "Content-Length", ""
+        )
         if not total.isdecimal():
-            raise Refused(f"{url}: the server does not say how large it is")
+            raise Refused(f"{url}: the server does not report the file size")
         return head[:HEAD], int(total)
 
 
-async def _there(store: S3Store, key: str, size: int) -> str:
-    """Return the checksum of a file that is in the bucket whole; nothing where it is not."""
+async def _existing_checksum(store: S3Store, key: str, size: int) -> str:
+    """Return the checksum of the file if the bucket has all of it, and otherwise an empty string."""
     try:
-        found = await obstore.head_async(store, key)
+        metadata = await obstore.head_async(store, key)
         checksum = await obstore.get_async(store, f"{key}{_CHECKSUM}")
         text = bytes(await checksum.bytes_async()).decode()
     except FileNotFoundError:
         return ""
-    return text.partition(" ")[0] if found["size"] == size else ""
+    return text.partition(" ")[0] if metadata["size"] == size else ""
 
 
 def _store(file: ImageFile, keys: Mapping[str, str]) -> S3Store:
-    """Return the bucket. Its keys are those of the stack, whatever the shell has."""
+    """Open the bucket with the stack's keys, ignoring any credentials in the environment."""
     if missing := [name for name in ("accessKey", "secretKey") if name not in keys]:
-        raise Refused(f"the provider's configuration lacks {', '.join(missing)}")
+        raise Refused(f"the provider configuration is missing {', '.join(missing)}")
     credentials: Any = {
         "access_key_id": keys["accessKey"],
         "secret_access_key": keys["secretKey"],
@@ -116,14 +118,14 @@ def _store(file: ImageFile, keys: Mapping[str, str]) -> S3Store:
 
 
 @contextmanager
-def _saying(file: ImageFile) -> Iterator[None]:
-    """Turn what a server or a bucket says into one sentence."""
+def _translate_errors(file: ImageFile) -> Iterator[None]:
+    """Convert HTTP and object store errors to a one-line Refused."""
     try:
         yield
     except httpx.HTTPStatusError as error:
-        raise Refused(f"{file.url}: the server answers {error.response.status_code}") from None
+        raise Refused(f"{file.url}: the server returned status {error.response.status_code}") from None
     except httpx.HTTPError as error:
-        raise Refused(f"{file.url}: {error or type(error).__name__}; the same command again goes on") from None
+        raise Refused(f"{file.url}: {error or type(error).__name__}; run the same command again to retry") from None
     except BaseError as error:
-        said = " ".join(str(error).partition("Debug source")[0].split())
-        raise Refused(f"{file.place}: {type(error).__name__}: {said}") from None
+        message = " ".join(str(error).partition("Debug source")[0].split())
+        raise Refused(f"{file.place}: {type(error).__name__}: {message}") from None

@@ -1,1 +1,11 @@
-"""Kubeadm removal."""
+"""Remove one machine of a kubeadm cluster during a migration to Talos.
+
+1. Wait until its successor's Node is ready, unless the successor is to take over its address.
+2. For a control plane, check etcd quorum, and verify that the Talos and kubeadm API servers interoperate (``verify``).
+3. Cordon and drain the Node, and remove the machine from the load balancer.
+4. Stop its OpenStack server, or ask the operator to power it off (``power``).
+5. Remove its etcd member. With fewer than three voters, this happens before step 4.
+6. Delete its Node, and free its address if the successor needs it (``openstack_ports``).
+
+``steps`` picks the next step from the observed state, and ``run`` carries it out.
+"""

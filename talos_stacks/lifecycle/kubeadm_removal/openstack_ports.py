@@ -1,4 +1,4 @@
-"""What a server has that another one needs in its place: the port with its address, and a seat in a load balancer."""
+"""Release the Neutron port and the load balancer pool member of a kubeadm server, for its successor."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -11,75 +11,72 @@ from talos_stacks.clients.talos.polling import Patience, until_met
 from talos_stacks.lifecycle.errors import Refused
 from talos_stacks.lifecycle.node.spec import Machine
 
-_DONE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
-"""Answers to what was done before, or is under way: the next look tells."""
+_ALREADY_DONE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
+"""Statuses of a deletion that has finished or is in progress. The next poll shows which."""
 
 
 class Place:
-    """The place of one machine. ``server`` is its id; where that is unknown, a person frees its port.
+    """The network resources of one machine. Methods raise NotReady and Refused.
 
-    Methods raise NotReady, and Refused.
+    ``server`` is its OpenStack server ID. If that is empty, the operator has to free the port.
     """
 
     def __init__(self, session: Session, machine: Machine, server: str, patience: Patience) -> None:
-        """Ask nobody yet."""
         self._session = session
         self._machine = machine
         self._server = server
         self._patience = patience
 
     async def leave_pool(self) -> None:
-        """Have the load balancer that the stack names send nobody there."""
+        """Remove the machine from the stack's load balancer pool, if there is one."""
         if self._session.cloud.pool:
-            await self._until(self._no_member, "its load balancer to let it go")
+            await self._poll(self._remove_members, "the machine to be removed from the load balancer")
 
     async def free_address(self) -> None:
-        """Detach the port that a node of the stack takes over with the address; delete another: it would keep that."""
-        await self._until(self._no_port, "its address to be free")
+        """Free the machine's address: detach its port if a node takes that port over, and otherwise delete it."""
+        await self._poll(self._release_port, "the machine's address to be free")
 
-    async def _no_member(self) -> Unmet | None:
+    async def _remove_members(self) -> Unmet | None:
         members = f"/v2.0/lbaas/pools/{self._session.cloud.pool}/members"
-        found = await self._listed("load-balancer", f"{members}?address={self._machine.address}", "members")
-        for member in found:
-            await self._end("load-balancer", f"{members}/{member['id']}", "take it out of its load balancer")
-        return Unmet("it is a member still", "`openstack loadbalancer list` says whether that works") if found else None
+        listed = await self._list("load-balancer", f"{members}?address={self._machine.address}", "members")
+        for member in listed:
+            await self._delete("load-balancer", f"{members}/{member['id']}", "remove the pool member")
+        return Unmet("the machine is still a pool member", "see `openstack loadbalancer list`") if listed else None
 
-    async def _no_port(self) -> Unmet | None:
+    async def _release_port(self) -> Unmet | None:
         cloud, address = self._session.cloud, self._machine.address
-        wanted = cloud.ports.get(address)
-        there = f"fixed_ips=subnet_id%3D{cloud.subnet}&fixed_ips=ip_address%3D{address}"
-        found = await self._listed("network", f"/v2.0/ports?{f'id={wanted}' if wanted else there}", "ports")
-        if wanted and not found:
+        reused_port = cloud.ports.get(address)
+        by_address = f"fixed_ips=subnet_id%3D{cloud.subnet}&fixed_ips=ip_address%3D{address}"
+        matches = await self._list("network", f"/v2.0/ports?{f'id={reused_port}' if wanted else there}", "ports")
+        if reused_port and not matches:
             raise Refused(
-                f"port {wanted} is not there: OpenStack deletes one that it has made with a server; take `port` out of"
-                f" the node with the address {address}, and another one is made"
+                f"port {reused_port} does not exist: OpenStack deletes a port that it created together with a server;"
+                f" remove `port` from the node with the address {address} to get a new one"
             )
-        if not found or (wanted and not found[0]["device_id"]):
+        if not matches or (reused_port and not matches[0]["device_id"]):
             return None
-        port, server = found[0]["id"], found[0]["device_id"]
+        port, server = matches[0]["id"], matches[0]["device_id"]
         if server and server == self._server:
-            kept, gone = ("compute", f"/servers/{server}/os-interface/{port}"), ("network", f"/v2.0/ports/{port}")
-            await self._end(*(kept if wanted else gone), "let its port go")
-        by_hand = f"openstack server remove port {server} {port}" if wanted else f"openstack port delete {port}"
-        return Unmet(f"port {port} has it", f"free it with `{by_hand}`")
+            detach, delete = ("compute", f"/servers/{server}/os-interface/{port}"), ("network", f"/v2.0/ports/{port}")
+            await self._delete(*(detach if reused_port else delete), "release the port")
+        command = f"openstack server remove port {server} {port}" if reused_port else f"openstack port delete {port}"
+        return Unmet(f"port {port} has the address", f"free it with `{command}`")
 
-    async def _until(self, step: Callable[[], Awaitable[Unmet | None]], what: str) -> None:
-        async def look() -> Unmet | None:
+    async def _poll(self, step: Callable[[], Awaitable[Unmet | None]], what: str) -> None:
+        async def probe() -> Unmet | None:
             try:
                 unmet = await step()
             except CloudError as error:
-                unmet = Unmet(str(error), "see that the stack may do that there")
+                unmet = Unmet(str(error), "check that the stack's OpenStack credentials allow this")
             return unmet and replace(unmet, waiting_for=what)
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
-    async def _listed(self, service: str, path: str, name: str) -> list[dict[str, Any]]:
-        found: list[dict[str, Any]] = expect(await self._session.call(service, "GET", path), f"list {name}").json()[
-            name
-        ]
-        return found
+    async def _list(self, service: str, path: str, name: str) -> list[dict[str, Any]]:
+        response = await self._session.call(service, "GET", path)
+        return list(expect(response, f"list {name}").json()[name])
 
-    async def _end(self, service: str, path: str, what: str) -> None:
-        answer = await self._session.call(service, "DELETE", path)
-        if answer.status_code not in _DONE:
-            expect(answer, what)
+    async def _delete(self, service: str, path: str, what: str) -> None:
+        response = await self._session.call(service, "DELETE", path)
+        if response.status_code not in _ALREADY_DONE:
+            expect(response, what)

@@ -1,4 +1,4 @@
-"""One server, which is asked and stopped. Nothing else is ever done to it."""
+"""Query and stop an OpenStack server that this project did not create. It is never deleted."""
 
 from http import HTTPStatus
 from typing import Any
@@ -10,43 +10,42 @@ _OFF = frozenset({"SHUTOFF", "SHELVED", "SHELVED_OFFLOADED", "SOFT_DELETED", "DE
 
 
 class Server:
-    """One server by its id, which must have the address of the machine that it is said to be."""
+    """An OpenStack server by ID. It must have the expected address, which guards against a wrong ID."""
 
-    def __init__(self, session: Session, identity: str, address: str) -> None:
-        """Ask nobody yet."""
+    def __init__(self, session: Session, server_id: str, address: str) -> None:
         self._session = session
-        self._identity = identity
+        self._id = server_id
         self._address = address
 
     async def life(self) -> str:
-        """Say by what one sees that it is on; empty where it is off, or deleted. Raises CloudError and Refused."""
-        found = await self._found()
-        return "" if found is None or found["status"] in _OFF else f"its server is {found['status']}"
+        """Describe the server's status if it is on; empty if it is off or deleted. Raises CloudError and Refused."""
+        server = await self._get()
+        return "" if server is None or server["status"] in _OFF else f"the server is {server['status']}"
 
     async def stop(self) -> None:
-        """Ask for it to be shut down, unless it is off; it takes a while. Raises CloudError and Refused."""
-        found = await self._found()
-        if found is None:
+        """Request a shutdown unless the server is off, without waiting for it. Raises CloudError and Refused."""
+        server = await self._get()
+        if server is None:
             region = self._session.cloud.region
-            raise CloudError(f"OpenStack has no server {self._identity} in the region {region}")
-        if found["status"] in _OFF:
+            raise CloudError(f"OpenStack has no server {self._id} in the region {region}")
+        if server["status"] in _OFF:
             return
-        path = f"/servers/{self._identity}/action"
-        answer = await self._session.call("compute", "POST", path, {"os-stop": None})
-        if answer.status_code != HTTPStatus.CONFLICT:  # it is being stopped, or does something else first
-            expect(answer, "stop it")
+        path = f"/servers/{self._id}/action"
+        response = await self._session.call("compute", "POST", path, {"os-stop": None})
+        if response.status_code != HTTPStatus.CONFLICT:  # already stopping, or busy with another task
+            expect(response, "stop the server")
 
-    async def _found(self) -> dict[str, Any] | None:
-        """Return the server; None for one that is not there."""
-        answer = await self._session.call("compute", "GET", f"/servers/{self._identity}")
-        if answer.status_code == HTTPStatus.NOT_FOUND:
+    async def _get(self) -> dict[str, Any] | None:
+        """Return the server, or None if it does not exist."""
+        response = await self._session.call("compute", "GET", f"/servers/{self._id}")
+        if response.status_code == HTTPStatus.NOT_FOUND:
             return None
-        found: dict[str, Any] = expect(answer, "show it").json()["server"]
-        addresses = [str(each["addr"]) for network in found["addresses"].values() for each in network]
-        if self._address not in addresses and found["status"] not in _OFF:
-            there = ", ".join(addresses) or "no address"
+        server: dict[str, Any] = expect(response, "show the server").json()["server"]
+        addresses = [str(entry["addr"]) for network in server["addresses"].values() for entry in network]
+        if self._address not in addresses and server["status"] not in _OFF:
+            actual = ", ".join(addresses) or "no address"
             raise Refused(
-                f"server {self._identity} has {there}, not {self._address}: it is another machine's and was left alone;"
+                f"server {self._id} has {actual}, not {self._address}: it is a different machine and was not touched;"
                 " correct kubeadm.nodes in the stack file"
             )
-        return found
+        return server

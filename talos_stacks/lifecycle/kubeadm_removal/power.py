@@ -1,4 +1,4 @@
-"""Whether a machine without Talos is on, and how it is switched off: through its cloud, else by a person."""
+"""Detect whether a kubeadm machine is on, and power it off through OpenStack or by asking the operator."""
 
 import asyncio
 
@@ -8,82 +8,82 @@ from talos_stacks.clients.talos.polling import Patience, label, until_met
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
 from talos_stacks.lifecycle.kubeadm_removal.spec import Departure
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.ports import KUBERNETES_API_PORT
 
-_PORTS = {2379: "etcd", 6443: "its API server", 10250: "its kubelet"}
-_WITHIN = 2.0  # seconds
-_BY_HAND = (
-    "switch it off (`sudo poweroff`), a control plane when no load balancer leads there any more, and do not start it"
-    " again: etcd would not take it back"
+_PORTS = {2379: "etcd", KUBERNETES_API_PORT: "the API server", 10250: "the kubelet"}
+_CONNECT_TIMEOUT = 2.0  # seconds
+_MANUAL_HINT = (
+    "power it off (`sudo poweroff`), after removing a control plane from any load balancer, and do not start it"
+    " again: etcd would reject it"
 )
-_BY_THE_CLOUD = "see with `openstack server show {}` what it does, or stop it there"
+_CLOUD_HINT = "check `openstack server show {}`, or stop the server in OpenStack"
 
 
 class Power:
-    """Owns what was seen of one machine. ``cloud`` is where its server may be stopped."""
+    """The power state of one machine. ``cloud`` is the OpenStack session that can stop its server, if any."""
 
-    def __init__(self, departure: Departure, node: MachineNode, patience: Patience, cloud: Session | None) -> None:
-        """Ask nobody yet."""
-        self._machine = departure.machine
+    def __init__(self, removal: Departure, node: MachineNode, patience: Patience, cloud: Session | None) -> None:
+        self._machine = removal.machine
         self._node = node
         self._patience = patience
-        known = cloud if departure.server else None
-        self._server = Server(known, departure.server, departure.machine.address) if known else None
-        self._cure = _BY_THE_CLOUD.format(departure.server) if known else _BY_HAND
+        session = cloud if removal.server else None
+        self._server = Server(session, removal.server, removal.machine.address) if session else None
+        self._hint = _CLOUD_HINT.format(removal.server) if session else _MANUAL_HINT
         self.was_on = False
-        """Whether one of its ports has answered."""
+        """Whether any of its ports has ever accepted a connection from here."""
 
     async def check(self) -> None:
-        """Wait until the cloud answers. Raises NotReady, and Refused where the server is another machine."""
+        """Wait until OpenStack responds. Raises NotReady, or Refused if the server is a different machine."""
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             try:
                 if self._server:
                     await self._server.life()
             except CloudError as error:
-                return Unmet(str(error), self._cure, "its cloud")
+                return Unmet(str(error), self._hint, "OpenStack to respond")
             return None
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
     async def life(self) -> str:
-        """Say by what one sees that the machine is on; empty where it is off. Raises Refused for another's server.
+        """Return the evidence that the machine is on; empty if it is off. Raises Refused for a wrong server.
 
-        Silence alone says that only of one that was heard before: there may be a firewall between it and this side.
+        Closed ports only prove that it is off if they were open before, because a firewall may block them.
         """
-        open_ports = await asyncio.gather(*(_answers(self._machine.address, port) for port in _PORTS))
-        heard = [name for name, is_open in zip(_PORTS.values(), open_ports, strict=True) if is_open]
-        self.was_on |= bool(heard)
-        if heard:
-            return f"{heard[0]} answers"
+        open_ports = await asyncio.gather(*(_is_port_open(self._machine.address, port) for port in _PORTS))
+        listening = [name for name, is_open in zip(_PORTS.values(), open_ports, strict=True) if is_open]
+        self.was_on |= bool(listening)
+        if listening:
+            return f"{listening[0]} accepts connections"
         if self._server:
             try:
                 return await self._server.life()
             except CloudError as error:
                 return str(error)
         node = None if self.was_on else await self._node.read()
-        return "Kubernetes says that its Node is ready" if node and node.ready else ""
+        return "Kubernetes reports its Node as ready" if node and node.ready else ""
 
     async def end(self) -> None:
-        """Stop its server, or ask its owner to switch it off, and wait for that. Raises NotReady and Refused."""
-        how = "its server is being stopped" if self._server else f"it can go now: {self._cure}"
-        self._patience.report(f"{label(self._machine)}: {how}")
+        """Stop the server, or ask the operator to power it off, and wait for that. Raises NotReady and Refused."""
+        action = "stopping its server" if self._server else f"ready for shutdown: {self._hint}"
+        self._patience.report(f"{label(self._machine)}: {action}")
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             if self._server:
                 try:
                     await self._server.stop()
                 except CloudError as error:
-                    return Unmet(str(error), self._cure, "its server to be stopped")
-            life = await self.life()
-            return Unmet(life, self._cure, "it to be switched off") if life else None
+                    return Unmet(str(error), self._hint, "the server to stop")
+            evidence = await self.life()
+            return Unmet(evidence, self._hint, "the machine to be powered off") if evidence else None
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
 
-async def _answers(address: str, port: int) -> bool:
-    """Tell whether a port is open: also that of a program that stands still."""
+async def _is_port_open(address: str, port: int) -> bool:
+    """Return whether a port accepts connections, which it also does if the process behind it hangs."""
     try:
-        async with asyncio.timeout(_WITHIN):
+        async with asyncio.timeout(_CONNECT_TIMEOUT):
             _, writer = await asyncio.open_connection(address, port)
     except (OSError, TimeoutError):
         return False

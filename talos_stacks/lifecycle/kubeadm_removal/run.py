@@ -1,4 +1,4 @@
-"""Letting one machine of a kubeadm cluster go: one step after the other, each derived from what is seen then."""
+"""Remove one kubeadm machine: observe its state, take the next step, and repeat."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
@@ -18,68 +18,68 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdSeat
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, at_work
 from talos_stacks.lifecycle.node.spec import Machine
 
-_JOINING = (
-    "it joins with kubeadm's bootstrap token, which may have ended, through an API server whose certificate must be for"
-    " localhost too"
+_JOIN_HINT = (
+    "the node joins with kubeadm's bootstrap token, which may have expired, through an API server whose certificate"
+    " must also be valid for localhost"
 )
-_QUORUM = "restore the quorum first: `etcdctl endpoint status --cluster` on each of them says what they know"
+_QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on each control plane"
 
 
-async def depart(departure: Departure, credentials: Credentials, report: Report, cloud: str = "") -> None:
-    """Let it go, wherever an earlier run left it; ``cloud`` is where it may be a server. Raises Refused."""
-    async with at_work(departure.timeout, credentials, report) as (fleet, patience):
-        await _Departing(departure, fleet, patience, cloud).run()
+async def depart(removal: Departure, credentials: Credentials, report: Report, cloud: str = "") -> None:
+    """Remove the machine, or resume its removal. ``cloud`` is the OpenStack configuration, if any. Raises Refused."""
+    async with at_work(removal.timeout, credentials, report) as (fleet, patience):
+        await _Removal(removal, fleet, patience, cloud).run()
 
 
-async def is_back(departure: Departure, credentials: Credentials) -> bool | None:
-    """Tell whether a machine that went has a Node of its own again; None where that is not known."""
+async def is_back(removal: Departure, credentials: Credentials) -> bool | None:
+    """Return whether a removed machine has registered its Node again; None if that is unknown."""
     patience = Patience(timeout=15)
     try:
         async with patience.fleet(credentials) as fleet:
-            node = await MachineNode(departure, fleet, patience).read()
+            node = await MachineNode(removal, fleet, patience).read()
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return None
-    return node is not None and (node.is_foreign or not departure.address_is_kept)
+    return node is not None and (node.is_foreign or not removal.address_is_kept)
 
 
-class _Departing:
-    """Owns the way of one machine."""
+class _Removal:
+    """The removal of one kubeadm machine."""
 
-    def __init__(self, departure: Departure, fleet: Fleet, patience: Patience, cloud: str) -> None:
-        self._departure = departure
-        self._machine = departure.machine
+    def __init__(self, removal: Departure, fleet: Fleet, patience: Patience, cloud: str) -> None:
+        self._removal = removal
+        self._machine = removal.machine
         self._fleet = fleet
         self._patience = patience
-        self._node = MachineNode(departure, fleet, patience)
-        self._successor = MachineNode(replace(departure, machine=departure.successor), fleet, patience)
-        self._seat = EtcdSeat(departure, fleet, patience)
+        self._node = MachineNode(removal, fleet, patience)
+        self._successor = MachineNode(replace(removal, machine=removal.successor), fleet, patience)
+        self._membership = EtcdSeat(removal, fleet, patience)
         session = Session(Cloud.of(cloud)) if cloud else None
-        self._power = Power(departure, self._node, patience, session)
-        self._place = Place(session, self._machine, departure.server, patience) if session else None
+        self._power = Power(removal, self._node, patience, session)
+        self._network = Place(session, self._machine, removal.server, patience) if session else None
         self._steps: Mapping[Step, Callable[[], Awaitable[None]]] = {
-            Step.SWITCH_OFF: self._have_it_switched_off,
-            Step.LEAVE: self._leave,
-            Step.REMOVE: self._seat.be_removed,
+            Step.SWITCH_OFF: self._drain_and_power_off,
+            Step.LEAVE: self._drain_and_leave_etcd,
+            Step.REMOVE: self._membership.be_removed,
             Step.DELETE_NODE: self._node.delete,
         }
 
     async def run(self) -> None:
         """Take steps until there is nothing left to do."""
-        if self._departure.address_is_kept and await self._has_talos():
+        if self._removal.address_is_kept and await self._is_replaced():
             return
         await self._power.check()
         while True:
-            step = next_step(await self._look())
+            step = next_step(await self._observe())
             if step is Step.NOTHING:
-                await self._leave_its_place()
+                await self._release_network()
                 return
             self._patience.report(f"{label(self._machine)}: next: {step.value}")
             await self._steps[step]()
 
-    async def _has_talos(self) -> bool:
-        """Tell whether the machine at its address has joined in its place.
+    async def _is_replaced(self) -> bool:
+        """Return whether the successor has already taken over the machine's address.
 
-        One that waits for its configuration has not: what the old one left behind may still be there.
+        A successor in maintenance mode does not count, because the old member and Node may still exist.
         """
         successor = Machine(self._machine.name, self._machine.address)
         try:
@@ -88,64 +88,63 @@ class _Departing:
             return False
         return True
 
-    async def _look(self) -> Seen:
-        async def look() -> Seen | Unmet:
-            membership = await self._seat.membership() if self._departure.is_control_plane else (False, 0)
+    async def _observe(self) -> Seen:
+        async def probe() -> Seen | Unmet:
+            membership = await self._membership.membership() if self._removal.is_control_plane else (False, 0)
             if membership is None:
-                return Unmet("none of them says so", _QUORUM, "the control planes to say who the members of etcd are")
-            life = await self._power.life()
-            if life and self._departure.is_control_plane and not self._power.was_on:
-                cure = "let its ports be reached from here; if it is off, Kubernetes says so within a minute"
-                return Unmet(f"none of its ports answers, and {life}", cure, "it to answer, or to be off")
-            return Seen(bool(life), *membership, node=await self._node.read() is not None)
+                return Unmet("no control plane returned it", _QUORUM_HINT, "the etcd member list")
+            evidence = await self._power.life()
+            if evidence and self._removal.is_control_plane and not self._power.was_on:
+                cure = "make its ports reachable from here; if it is off, Kubernetes notices within a minute"
+                return Unmet(f"none of its ports is open, but {evidence}", cure, "the machine to respond or to be off")
+            return Seen(bool(evidence), *membership, node=await self._node.read() is not None)
 
-        return await until_met(self._machine, look, self._patience)
+        return await until_met(self._machine, probe, self._patience)
 
-    async def _have_it_switched_off(self) -> None:
-        await self._empty()
-        if self._departure.is_control_plane and await self._seat.taken():
-            await self._seat.forfeit_leadership()
+    async def _drain_and_power_off(self) -> None:
+        await self._drain()
+        if self._removal.is_control_plane and await self._membership.taken():
+            await self._membership.forfeit_leadership()
         await self._power.end()
 
-    async def _leave(self) -> None:
-        await self._empty()
-        await self._seat.be_removed()
+    async def _drain_and_leave_etcd(self) -> None:
+        await self._drain()
+        await self._membership.be_removed()
 
-    async def _leave_its_place(self) -> None:
-        """Let others have what they need of it in its cloud: also of one that its owner has switched off."""
-        if self._place:
-            await self._place.leave_pool()
-            if self._departure.address_is_kept:
-                await self._place.free_address()
+    async def _release_network(self) -> None:
+        """Release the machine's OpenStack resources, even if the operator powered it off."""
+        if self._network:
+            await self._network.leave_pool()
+            if self._removal.address_is_kept:
+                await self._network.free_address()
 
-    async def _empty(self) -> None:
-        """Move its pods away, as soon as the others can do without it; ask them again when the pods have gone."""
-        if not self._departure.address_is_kept:
-            await self._successor_takes_pods()
-        member = self._departure.is_control_plane and await self._seat.taken()
-        if member:
-            await self._seat.until_it_may_leave()
-            if new := [plane for plane in self._departure.control_planes if has_talos(plane)]:
-                await serves_alike(self._machine, new[-1], self._fleet, self._patience)
+    async def _drain(self) -> None:
+        """Drain the Node once the cluster can do without it, and check quorum again afterwards."""
+        if not self._removal.address_is_kept:
+            await self._wait_for_successor()
+        is_member = self._removal.is_control_plane and await self._membership.taken()
+        if is_member:
+            await self._membership.until_it_may_leave()
+            if talos_nodes := [node for node in self._removal.control_planes if has_talos(node)]:
+                await serves_alike(self._machine, talos_nodes[-1], self._fleet, self._patience)
         async with self._node.restored():
             if await self._node.read() is not None:
                 await self._node.empty()
-            if member:
-                await self._seat.until_it_may_leave()
-            if self._place:
-                await self._place.leave_pool()
+            if is_member:
+                await self._membership.until_it_may_leave()
+            if self._network:
+                await self._network.leave_pool()
 
-    async def _successor_takes_pods(self) -> None:
-        """Wait for the Node of the machine that takes its place: a kubelet can be healthy and not have joined."""
-        successor = self._departure.successor
+    async def _wait_for_successor(self) -> None:
+        """Wait for the successor's Node to be ready. A healthy kubelet does not prove that it has joined."""
+        successor = self._removal.successor
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             node = await self._successor.read()
             if node and node.ready:
                 return None
-            seen = "its Node is not ready" if node else "Kubernetes has no Node of it"
-            return Unmet(
-                seen, f"`talosctl -n {successor.address} logs kubelet` says why; {_JOINING}", "it to take pods"
-            )
+            state = "its Node is not ready" if node else "its Node is not registered"
+            hint = f"see `talosctl -n {successor.address} logs kubelet`; {_JOIN_HINT}"
+            return Unmet(state, hint, "the successor to accept pods")
 
-        await until_met(successor, look, self._patience)
+        await until_met(successor, probe, self._patience)

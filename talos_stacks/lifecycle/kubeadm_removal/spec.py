@@ -1,4 +1,4 @@
-"""The end of a machine of a kubeadm cluster, as a resource: its properties, and what it means that they differ."""
+"""Inputs of the Departure resource, which removes one machine of a kubeadm cluster."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -9,15 +9,15 @@ from talos_stacks.lifecycle.node.spec import TASK, KubeadmMachine, Machine, Task
 from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
 
 BACK = "back"
-"""The property that says that a refresh saw the machine again, as one of kubeadm's."""
+"""The output that a refresh sets if the removed kubeadm machine is running again."""
 
 
 @dataclass(frozen=True)
 class Departure(Task):
-    """A machine that kubeadm set up, and how it goes.
+    """A kubeadm machine to remove.
 
-    ``successor`` has joined before, or joins afterwards, at the same address. ``server`` is the id of the server that
-    the machine is, where the program can stop it; empty where a person does.
+    ``successor`` is its replacement, which joins before the removal, or afterwards if it has the same address.
+    ``server`` is its OpenStack server ID, or empty if the operator has to power it off.
     """
 
     successor: Machine
@@ -25,19 +25,19 @@ class Departure(Task):
 
     @classmethod
     def of(cls, inputs: Mapping[str, Any]) -> "Departure":
-        """Take checked inputs."""
-        given = task(inputs)
-        if given["is_control_plane"]:
-            given["machine"] = KubeadmMachine(inputs["node"], inputs["address"])
+        """Build it from validated inputs."""
+        fields = task(inputs)
+        if fields["is_control_plane"]:
+            fields["machine"] = KubeadmMachine(inputs["node"], inputs["address"])
         successor = Machine(inputs["successor"]["node"], inputs["successor"]["address"])
-        return cls(**given, successor=successor, server=inputs["server"])
+        return cls(**fields, successor=successor, server=inputs["server"])
 
     @property
     def address_is_kept(self) -> bool:
-        """Whether it goes first, because another machine is to have its address."""
+        """Whether the successor takes over the address, so that this machine has to be removed first."""
         return self.successor.address == self.machine.address
 
 
-_KINDS: Kinds = {**TASK, "successor": dict, "server": str}
-failures = partial(mistakes, kinds=_KINDS, resource="departure")
-"""Yields what is wrong with inputs."""
+_TYPES: Kinds = {**TASK, "successor": dict, "server": str}
+failures = partial(mistakes, kinds=_TYPES, resource="Departure")
+"""Yields the property and the reason for each invalid input."""

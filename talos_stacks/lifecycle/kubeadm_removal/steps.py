@@ -1,25 +1,25 @@
-"""What is to be done next to a machine of kubeadm's that goes, from what is seen: a table, nothing is asked."""
+"""Pick the next step in the removal of a kubeadm machine from its observed state. Makes no calls."""
 
 from dataclasses import dataclass
 from enum import Enum
 
-_FEWEST = 3
-"""Voters of which one can be spared."""
+_MIN_VOTERS = 3
+"""The smallest etcd cluster that keeps quorum when one voter is down."""
 
 
 class Step(Enum):
-    """The next step; the values are for messages."""
+    """A step of the removal. The values appear in messages."""
 
-    SWITCH_OFF = "move its pods away, and have it switched off"
-    LEAVE = "move its pods away, and take it out of etcd"
-    REMOVE = "take it out of etcd"
-    DELETE_NODE = "delete its Node"
+    SWITCH_OFF = "drain and power off"
+    LEAVE = "drain and remove from etcd"
+    REMOVE = "remove from etcd"
+    DELETE_NODE = "delete the Node"
     NOTHING = "nothing"
 
 
 @dataclass(frozen=True)
 class Seen:
-    """A machine: whether it is ``on``, is a ``member`` of etcd with so many ``voters``, and has a ``node``."""
+    """Whether the machine is ``on``, is an etcd ``member`` and has a ``node``, and the number of etcd ``voters``."""
 
     on: bool
     member: bool
@@ -27,16 +27,16 @@ class Seen:
     node: bool
 
 
-def next_step(seen: Seen) -> Step:
-    """Derive the step.
+def next_step(observed: Seen) -> Step:
+    """Return the next step.
 
-    A control plane is switched off before it leaves etcd: without its member its API server would answer with errors,
-    and a load balancer that looks for an open port would lead people there. Of two voters none can be spared, though.
+    A control plane is powered off before it leaves etcd. Otherwise its API server would return errors while a load
+    balancer with a TCP health check still uses it. With two voters that would lose quorum, so it leaves first.
     """
-    if seen.member and seen.on and seen.voters < _FEWEST:
+    if observed.member and observed.on and observed.voters < _MIN_VOTERS:
         return Step.LEAVE
-    if seen.on:
+    if observed.on:
         return Step.SWITCH_OFF
-    if seen.member:
+    if observed.member:
         return Step.REMOVE
-    return Step.DELETE_NODE if seen.node else Step.NOTHING
+    return Step.DELETE_NODE if observed.node else Step.NOTHING

@@ -1,4 +1,4 @@
-"""What is asked before the first machine gets another Kubernetes: all of it, and everything that is wrong is told."""
+"""Preflight checks for a Kubernetes upgrade. They run before any change, and report all problems at once."""
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.deprecated import still_asked_for, still_stored
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.conditions import WORKER, control_plane
+from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
 from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
 from talos_stacks.clients.talos.polling import Patience, label, not_ready
 from talos_stacks.clients.talos.pool import Fleet
@@ -20,7 +20,7 @@ from talos_stacks.versions import Contract, read_version
 
 
 class Checks:
-    """Asks every machine and every API server. Changes nothing."""
+    """Queries every node and every API server, without changing anything."""
 
     def __init__(
         self,
@@ -30,108 +30,101 @@ class Checks:
         fleet: Fleet,
         patience: Patience,
     ) -> None:
-        """Ask nobody yet."""
         self._version = version
         self._members = members
-        self._planes = [member.machine for member in members if member.is_control_plane]
+        self._control_planes = [member.machine for member in members if member.is_control_plane]
         self._credentials = credentials
         self._fleet = fleet
         self._patience = patience
 
     async def run(self, configurations: Mapping[str, str]) -> None:
-        """Raise Refused with everything that stands in the way; ``configurations`` are by the machine's name."""
-        found = [line for member in self._members for line in _of_texts(member, configurations[member.machine.name])]
-        for lines in await asyncio.gather(*map(self._of_machine, self._members)):
-            found += lines
-        if not found:
-            found += await self._of_health()
-        if not found:
-            found += await self._of_kubernetes(configurations)
-        if found:
-            raise Refused("\n".join([*dict.fromkeys(found), "nothing was changed"]))
+        """Raise Refused with everything that blocks the upgrade. ``configurations`` are by node name."""
+        problems = [
+            line for member in self._members for line in _check_config(member, configurations[member.machine.name])
+        ]
+        for lines in await asyncio.gather(*map(self._check_node, self._members)):
+            problems += lines
+        if not problems:
+            problems += await self._check_health()
+        if not problems:
+            problems += await self._check_cluster(configurations)
+        if problems:
+            raise Refused("\n".join([*dict.fromkeys(problems), "nothing was changed"]))
 
-    async def _of_machine(self, member: Member) -> list[str]:
-        """Whether its Talos takes the version, and no configuration waits for a reboot that a change would lose."""
+    async def _check_node(self, member: Member) -> list[str]:
+        """Check that its Talos supports the version, and that it has no staged config that the upgrade would lose."""
         machine = member.machine
         client = await self._fleet.client(machine)
         running, texts = (await client.version()).tag, await client.machine_configurations()
-        talos, wanted = read_version(running), read_version(self._version)
+        talos, target = read_version(running), read_version(self._version)
         support = SUPPORT.get(talos.contract) if talos else None
-        found = []
-        if support and wanted and not support.kubernetes_from <= wanted.contract <= support.kubernetes_to:
-            takes = f"{support.kubernetes_from} to {support.kubernetes_to}"
-            found.append(f"{label(machine)}: runs Talos {running}, which takes Kubernetes {takes}: upgrade Talos first")
+        problems = []
+        if support and target and not support.kubernetes_from <= target.contract <= support.kubernetes_to:
+            supported = f"Kubernetes {support.kubernetes_from} to {support.kubernetes_to}"
+            problems.append(f"{label(machine)}: Talos {running} only supports {supported}; upgrade Talos first")
         if texts.get("persistent", texts.get("v1alpha1")) != texts.get("v1alpha1"):
-            found.append(f"{label(machine)}: has a configuration that waits for its next reboot: reboot it first")
-        return found
+            problems.append(f"{label(machine)}: a machine config is staged for the next reboot; reboot the node first")
+        return problems
 
-    async def _of_health(self) -> list[str]:
-        wanted = [
-            (
-                member.machine,
-                control_plane([peer for peer in self._planes if peer != member.machine])
-                if member.is_control_plane
-                else WORKER,
-            )
-            for member in self._members
-        ]
-        sick = await not_ready(wanted, self._credentials, patience=self._patience)
-        return [str(error) for error in sick.values()]
+    async def _check_health(self) -> list[str]:
+        workers = [(member.machine, WORKER) for member in self._members if not member.is_control_plane]
+        checks = [*control_plane_checks(self._control_planes), *workers]
+        unhealthy = await not_ready(checks, self._credentials, patience=self._patience)
+        return [str(error) for error in unhealthy.values()]
 
-    async def _of_kubernetes(self, configurations: Mapping[str, str]) -> list[str]:
-        """Whether every Node is there and ready, and no API that goes is in use. No pod moves, so a cordon may stay."""
-        api = await ready_api(self._fleet, self._planes, self._planes[0], self._patience)
-        there = list(await nodes.nodes(api))
-        found = []
+    async def _check_cluster(self, configurations: Mapping[str, str]) -> list[str]:
+        """Check that every Node is ready and no removed API is in use. Cordoned Nodes are fine, as no pod moves."""
+        api = await ready_api(self._fleet, self._control_planes, self._control_planes[0], self._patience)
+        registered = list(await nodes.nodes(api))
+        problems = []
         for member in self._members:
             machine = member.machine
-            node = next(
-                (each for each in there if machine.address in each.addresses or each.name == machine.name), None
-            )
+            node = next((node for node in registered if node.is_at(machine.address, machine.name)), None)
             if node is None:
-                found.append(f"{label(machine)}: Kubernetes has no Node of it; see `kubectl get nodes`")
+                problems.append(f"{label(machine)}: its Node is not registered; see `kubectl get nodes`")
             elif not node.ready:
-                found.append(f"{label(machine)}: its Node is not ready; see `kubectl describe node {node.name}`")
-        wanted = read_version(self._version)
-        if wanted and _goes_up(wanted.contract, configurations):
-            for lines in await asyncio.gather(*map(self._asked_for, self._planes)):
-                found += lines
-            cure = "delete them, and make them anew afterwards"
-            for each in await still_stored(api, resources_removed_by(wanted.contract)):
-                found.append(f"{each}: there are some, and Kubernetes {self._version} cannot read them; {cure}")
-        return found
+                problems.append(f"{label(machine)}: its Node is not ready; see `kubectl describe node {node.name}`")
+        target = read_version(self._version)
+        if target and _changes_minor_version(target.contract, configurations):
+            for lines in await asyncio.gather(*map(self._check_requested_apis, self._control_planes)):
+                problems += lines
+            cure = "delete them, and recreate them after the upgrade"
+            for resource in await still_stored(api, resources_removed_by(target.contract)):
+                problems.append(f"{resource}: objects exist that Kubernetes {self._version} cannot read; {cure}")
+        return problems
 
-    async def _asked_for(self, plane: Machine) -> list[str]:
-        """Which APIs that the version has no more one API server was asked for since it started."""
+    async def _check_requested_apis(self, machine: Machine) -> list[str]:
+        """Report the removed APIs that clients have requested from one API server since it started."""
         release = self._version.removeprefix("v").rpartition(".")[0]
         try:
-            context = await self._fleet.kubernetes_context(plane)
-            async with Client(self._fleet.kubernetes_url(plane), context) as api:
-                found = await still_asked_for(api, release)
+            context = await self._fleet.kubernetes_context(machine)
+            async with Client(self._fleet.kubernetes_url(machine), context) as api:
+                removed = await still_asked_for(api, release)
         except (TalosError, KubernetesError) as error:
-            return [f"{label(plane)}: does not say which APIs it is asked for: {error}"]
-        cure = "see who asks (its audit log says), and have them use the newer one; a restart of kube-apiserver forgets"
-        return [f"{each}: is asked for, and Kubernetes {release} has it no more; {cure}" for each in found]
+            return [f"{label(machine)}: cannot read the metrics on deprecated API requests: {error}"]
+        cure = "find the clients in the audit log and update them; restarting kube-apiserver resets this metric"
+        return [
+            f"{name}: clients still request this API, which Kubernetes {release} removes; {cure}" for name in removed
+        ]
 
 
-def _goes_up(wanted: Contract, configurations: Mapping[str, str]) -> bool:
-    """Whether any machine leaves a minor version behind."""
+def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) -> bool:
+    """Return whether any node changes its minor version."""
     tags = (tag(image) for text in configurations.values() for image in images(text).values())
-    return any(version and version.contract != wanted for version in map(read_version, tags))
+    return any(version and version.contract != target for version in map(read_version, tags))
 
 
-def _of_texts(member: Member, text: str) -> Iterator[str]:
-    """What a machine's configuration says that stands in the way of the images that it shall run."""
-    machine, has = label(member.machine), images(text)
+def _check_config(member: Member, text: str) -> Iterator[str]:
+    """Yield the problems that a node's machine config has with the target images."""
+    machine, current = label(member.machine), images(text)
     for name, image in member.images.items():
-        if why := kubernetes_refusal(tag(has.get(name, "")), tag(image)):
-            yield f"{machine}: {name} cannot be given {tag(image)}: {why}"
+        if problem := kubernetes_refusal(tag(current.get(name, "")), tag(image)):
+            yield f"{machine}: cannot change {name} to {tag(image)}: {problem}"
     for argument in arguments(text):
-        wanted = read_version(tag(member.images.get(argument.component, "")))
-        gone = wanted and removed_in(argument.component, argument.kind, argument.name, wanted.contract)
-        if gone:
+        target = read_version(tag(member.images.get(argument.component, "")))
+        removed = target and removed_in(argument.component, argument.kind, argument.name, target.contract)
+        if removed:
             yield (
-                f"{machine}: {argument.place}: {argument.component} does not start with the {argument.kind}"
-                f" {argument.name}, which Kubernetes {gone} has no more: take it out, and run `up` with the version of"
-                " before first"
+                f"{machine}: {argument.place}: Kubernetes {removed} removed the {argument.kind} {argument.name}, so"
+                f" {argument.component} would not start; remove it and run `up` with the current version first"
             )

@@ -1,4 +1,4 @@
-"""Bringing the machines of a cluster to their Kubernetes: one component of one machine after the other."""
+"""Upgrade Kubernetes, one component on one node at a time."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -7,7 +7,15 @@ from dataclasses import dataclass
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.conditions import Unmet, in_maintenance
-from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, KUBELET, Component, images, tag, with_image
+from talos_stacks.clients.talos.kubernetes_images import (
+    COMPONENTS,
+    CONTROL_PLANE,
+    KUBELET,
+    Component,
+    images,
+    tag,
+    with_image,
+)
 from talos_stacks.clients.talos.polling import Patience, Report, all_of, label, saying, until_met
 from talos_stacks.clients.talos.pool import Fleet
 from talos_stacks.clients.talos.pulling import explain_failed_pull
@@ -20,30 +28,30 @@ from talos_stacks.lifecycle.node.kubernetes_node import at_work
 
 @dataclass(frozen=True)
 class Configured:
-    """A machine and the configuration that it runs with, a secret."""
+    """A node and its active machine config, which contains secrets."""
 
     member: Member
     text: str
 
     @property
     def lacks(self) -> list[Component]:
-        """The components that are configured with another image than they shall be."""
-        found = images(self.text)
-        return [each for each in (*CONTROL_PLANE, KUBELET) if self.member.images.get(each.name) != found.get(each.name)]
+        """The components whose configured image is not the target image."""
+        current, target = images(self.text), self.member.images
+        return [component for component in COMPONENTS if target.get(component.name) != current.get(component.name)]
 
 
 async def bring(kubernetes: Kubernetes, credentials: Credentials, report: Report, *, adopt: bool) -> None:
-    """Bring the cluster to its Kubernetes. Raises Refused.
+    """Upgrade the cluster to the target images. Raises Refused.
 
-    Every step looks at the machine first and does what is left of it, so a run that was killed is gone through again.
-    ``adopt``: machines that are all configured as wanted are taken as they are.
+    Every step reads the node's state first and only does what is left, so an interrupted upgrade resumes.
+    With ``adopt``, a cluster that is already configured with the target images is not checked further.
     """
     async with at_work(kubernetes.timeout, credentials, report) as (fleet, patience):
         await _Upgrade(kubernetes, credentials, fleet, patience).run(adopt=adopt)
 
 
 class _Upgrade:
-    """Owns the way of one cluster. A machine without a configuration joins with what is wanted, and is left out."""
+    """The upgrade of one cluster. Nodes in maintenance mode are skipped, because they join with the target version."""
 
     def __init__(self, kubernetes: Kubernetes, credentials: Credentials, fleet: Fleet, patience: Patience) -> None:
         self._kubernetes = kubernetes
@@ -52,56 +60,56 @@ class _Upgrade:
         self._patience = patience
 
     async def run(self, *, adopt: bool) -> None:
-        found = await self._all_configured()
-        lacking = [each for each in found if each.lacks]
-        if not found or (adopt and not lacking):
+        configs = await self._read_configs()
+        outdated = [config for config in configs if config.lacks]
+        if not configs or (adopt and not outdated):
             return
-        members = [each.member for each in found]
-        planes = [member for member in members if member.is_control_plane]
-        gates = Gates(planes, self._credentials, self._fleet, self._patience)
-        if lacking:
+        members = [config.member for config in configs]
+        control_planes = [member for member in members if member.is_control_plane]
+        gates = Gates(control_planes, self._credentials, self._fleet, self._patience)
+        if outdated:
             checks = Checks(self._kubernetes.version, members, self._credentials, self._fleet, self._patience)
-            await checks.run({each.member.machine.name: each.text for each in found})
-            await self._pull(lacking)
+            await checks.run({config.member.machine.name: config.text for config in configs})
+            await self._pull(outdated)
         for component in CONTROL_PLANE:
-            for plane in planes:
-                await self._change(plane, component, gates)
-        for configured in found:
+            for member in control_planes:
+                await self._change(member, component, gates)
+        for configured in configs:
             await self._pull_kubelet_again(configured)
             await self._change(configured.member, KUBELET, gates)
 
-    async def _all_configured(self) -> list[Configured]:
-        """Ask all machines at once; raises one NotReady that names every one that does not say."""
-        found = await all_of(self._configured(member) for member in self._kubernetes.in_order)
-        return [each for each in found if each]
+    async def _read_configs(self) -> list[Configured]:
+        """Read all machine configs concurrently. Raises one NotReady that names every unreachable node."""
+        configs = await all_of(self._read_config(member) for member in self._kubernetes.in_order)
+        return [config for config in configs if config]
 
-    async def _configured(self, member: Member) -> Configured | None:
-        """Wait for what a machine is configured with; None for one that waits for its first configuration."""
+    async def _read_config(self, member: Member) -> Configured | None:
+        """Wait for a node's machine config. Return None if the node is in maintenance mode."""
 
-        async def look() -> Configured | Unmet | None:
+        async def probe() -> Configured | Unmet | None:
             try:
                 text = await (await self._fleet.client(member.machine)).machine_configuration()
             except TalosError as error:
                 if not await in_maintenance(self._fleet, member.machine):
-                    return Unmet(error.message, error.cure, "it to say which Kubernetes it has")
+                    return Unmet(error.message, error.cure, "the node to return its machine config")
                 return None
             return Configured(member, text) if text else None
 
-        return await until_met(member.machine, look, self._patience)
+        return await until_met(member.machine, probe, self._patience)
 
-    async def _pull(self, lacking: Sequence[Configured]) -> None:
-        """Have every machine pull what it will run; nothing is changed where one of them cannot."""
-        results = await asyncio.gather(*(self._pulled(each) for each in lacking))
+    async def _pull(self, outdated: Sequence[Configured]) -> None:
+        """Pull the target images on every node, before anything is changed."""
+        results = await asyncio.gather(*(self._pull_on_node(config) for config in outdated))
         if lines := [line for line in results if line]:
-            cure = "see that the version exists and that machines reach the registry; nothing was changed"
+            cure = "check that the version exists and that the nodes can reach the registry; nothing was changed"
             raise Refused("\n".join([*lines, cure]))
 
-    async def _pulled(self, configured: Configured) -> str:
+    async def _pull_on_node(self, configured: Configured) -> str:
         machine = configured.member.machine
         for component in configured.lacks:
             image = configured.member.images.get(component.name, "")
             if component.name == "kube-proxy" or not image:
-                continue  # a pod, whose image each Node's kubelet pulls
+                continue  # the kubelets pull it for the DaemonSet
             try:
                 await self._pull_image(configured.member, component)
             except TalosError as error:
@@ -126,7 +134,7 @@ class _Upgrade:
     async def _pull_image(self, member: Member, component: Component) -> None:
         image = member.images[component.name]
         try:
-            async with saying(self._patience.report, _after(f"{label(member.machine)}: still pulling {image}")):
+            async with saying(self._patience.report, _with_elapsed(f"{label(member.machine)}: still pulling {image}")):
                 client = await self._fleet.client(member.machine)
                 await client.pull_component(component, image, timeout=self._patience.timeout)
         except TalosError as error:
@@ -134,12 +142,12 @@ class _Upgrade:
                 raise
 
     async def _change(self, member: Member, component: Component, gates: Gates) -> None:
-        """Give a machine the image of a component where it has another one, and wait until it runs."""
+        """Set a component's image on a node if it differs, and wait until that image runs."""
         image = member.images.get(component.name)
         if not image:
-            return  # its configuration switches it off
+            return  # the component is disabled
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             waiting_for = f"{component.name} {tag(image)}"
             try:
                 client = await self._fleet.client(member.machine)
@@ -155,12 +163,12 @@ class _Upgrade:
                     raise
                 return Unmet(error.message, error.cure, waiting_for)
             except KubernetesError as error:
-                return Unmet(str(error), f"`talosctl -n {member.machine.address} containers -k`", waiting_for)
+                return Unmet(str(error), f"see `talosctl -n {member.machine.address} containers -k`", waiting_for)
 
-        await until_met(member.machine, look, self._patience)
+        await until_met(member.machine, probe, self._patience)
 
 
-def _after(line: str) -> Callable[[float], str]:
+def _with_elapsed(line: str) -> Callable[[float], str]:
     return lambda waited: f"{line} after {waited:.0f} s"
 
 
@@ -168,5 +176,5 @@ def _patched(member: Member, text: str, component: Component, image: str) -> str
     try:
         return with_image(text, component, image)
     except ValueError as error:
-        cure = "Talos would choose one by itself: write the image into a patch, or let `talosctl upgrade-k8s` do it"
+        cure = "Talos would use its default image: set the image in a patch, or upgrade with `talosctl upgrade-k8s`"
         raise Refused(f"{label(member.machine)}: {error}; {cure}") from None

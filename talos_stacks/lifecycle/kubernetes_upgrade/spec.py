@@ -1,4 +1,4 @@
-"""The Kubernetes of a cluster, as a resource: its properties, and what a change of them means."""
+"""Inputs of the Kubernetes resource, and how they are compared with the state."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from talos_stacks.versions import read_version
 
 @dataclass(frozen=True)
 class Member:
-    """A machine and the image of each component that it shall run, by the component's name."""
+    """A node and its target images, by component name."""
 
     machine: Machine
     is_control_plane: bool
@@ -21,9 +21,9 @@ class Member:
 
 @dataclass(frozen=True)
 class Kubernetes:
-    """What the machines of a cluster shall run; ``timeout`` is that of each step, in seconds.
+    """The target Kubernetes version of a cluster. ``timeout`` is in seconds, for each step.
 
-    ``living``: the cluster was there before. A new one gets it with the first configurations.
+    ``living`` means that the cluster already exists. A new cluster gets its version with the first machine configs.
     """
 
     version: str
@@ -33,47 +33,44 @@ class Kubernetes:
 
     @classmethod
     def of(cls, inputs: Mapping[str, Any]) -> "Kubernetes":
-        """Take checked inputs."""
+        """Build it from validated inputs."""
         members = (
-            Member(Machine(each["node"], each["address"]), each["machineType"] == "controlplane", each["images"])
-            for each in inputs["nodes"]
+            Member(Machine(node["node"], node["address"]), node["machineType"] == "controlplane", node["images"])
+            for node in inputs["nodes"]
         )
         return cls(inputs["version"], tuple(members), float(inputs["timeout"]), bool(inputs["living"]))
 
     @property
     def control_planes(self) -> tuple[Member, ...]:
-        """Those that run the API, the first to be changed."""
+        """The control plane nodes, which are upgraded first."""
         return tuple(member for member in self.members if member.is_control_plane)
 
     @property
     def in_order(self) -> tuple[Member, ...]:
-        """All of them, as their kubelets are changed."""
+        """All nodes, in the order in which their kubelets are upgraded."""
         return (*self.control_planes, *(member for member in self.members if not member.is_control_plane))
 
 
-_KINDS: Kinds = {"version": str, "nodes": list, "timeout": (int, float), "living": bool}
+_TYPES: Kinds = {"version": str, "nodes": list, "timeout": (int, float), "living": bool}
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong with inputs: property and reason. What is not known yet is right."""
-    yield from mistakes(inputs, _KINDS, "Kubernetes")
+    """Yield the property and the reason for each invalid input. Unknown values pass."""
+    yield from mistakes(inputs, _TYPES, "Kubernetes")
     version = inputs.get("version")
     if isinstance(version, str) and read_version(version) is None:
-        yield "version", f"{version} is not a version, such as v1.35.4"
+        yield "version", f"{version} is not a version such as v1.35.4"
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return what differs from what is on record or was seen by a refresh.
-
-    A machine that is new joins with what is wanted: it changes nothing.
-    """
-    found = [] if inputs.get("version") in (state.get("version"), UNKNOWN) else ["version"]
+    """Return the properties that differ from the state. A new node is no change: it joins with the target version."""
+    diffs = [] if inputs.get("version") in (state.get("version"), UNKNOWN) else ["version"]
     before = _images(state.get("nodes"))
     after = _images(inputs.get("nodes"))
     if any(before[name] != images for name, images in after.items() if name in before and images is not UNKNOWN):
-        found.append("nodes")
-    return found
+        diffs.append("nodes")
+    return diffs
 
 
 def _images(nodes: Any) -> dict[str, Any]:
-    return {each["node"]: each["images"] for each in nodes} if isinstance(nodes, list) else {}
+    return {node["node"]: node["images"] for node in nodes} if isinstance(nodes, list) else {}

@@ -1,4 +1,4 @@
-"""Bringing one object after the other to what its manifest says, as far as nobody else keeps it."""
+"""Apply the objects of the manifests with server-side apply, except those that another tool has taken over."""
 
 import base64
 from collections.abc import Mapping, Sequence
@@ -12,15 +12,15 @@ from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, 
 from talos_stacks.lifecycle.manifests.errors import passes, why
 
 _STAGES = {"Namespace": 0, "CustomResourceDefinition": 1, "ConfigMap": 2, "Secret": 2, "ServiceAccount": 2}
-"""What others need goes first."""
+"""The apply order: kinds that other objects depend on come first."""
 _LAST = 3
 _REPLICAS = ".spec.replicas"
-"""Belongs to whoever scales: an autoscaler, or `kubectl scale`."""
+"""This field stays with whoever scales the workload, such as an autoscaler or `kubectl scale`."""
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """An object of a manifest, and where the API has its kind; None where it does not know it."""
+    """An object from a manifest. ``resource`` is None if the API server does not know its kind."""
 
     manifest: str
     reference: Reference
@@ -30,139 +30,139 @@ class Wanted:
 
 @dataclass
 class Outcome:
-    """What came of each object. ``live`` has those that are as they should be, by reference."""
+    """The result of an apply. ``waiting`` has the temporary errors, and ``refused`` the permanent ones."""
 
     changed: dict[Reference, str] = field(default_factory=dict)
     waiting: dict[Reference, str] = field(default_factory=dict)
     refused: dict[Reference, str] = field(default_factory=dict)
     kept: dict[Reference, str] = field(default_factory=dict)
-    """Who keeps an object that is left as it is."""
+    """The skipped objects, each with the tool that has taken it over."""
     live: dict[Reference, tuple[str, Object]] = field(default_factory=dict)
-    """The path and the object."""
+    """The applied objects, each as its API path and its live state."""
 
 
 class Applying:
-    """Speaks to one API server. A dry run changes nothing, and finds out what would change."""
+    """Applies objects through one API server. A dry run only finds out what would change."""
 
     def __init__(self, client: Client, *, inventoried: bool, dry_run: bool = False) -> None:
-        """Ask nothing yet; ``inventoried`` objects say which inventory they are in."""
+        """With ``inventoried``, objects are annotated as part of Talos's inventory."""
         self.objects = Objects(client)
         self._client = client
         self._inventoried = inventoried
         self._dry_run = dry_run
 
     async def wanted(self, manifests: Mapping[str, Sequence[Object]]) -> dict[Reference, Wanted]:
-        """Find the place of every object, in the order of the work; of one that is there twice, the last counts."""
-        found: dict[Reference, Wanted] = {}
+        """Resolve all objects and return them in apply order. Of duplicates, the last one wins."""
+        resolved: dict[Reference, Wanted] = {}
         for manifest, listed in manifests.items():
-            for each in listed:
-                reference, resource = await self.objects.place(each)
-                found[reference] = Wanted(manifest, reference, resource, each)
-        return dict(sorted(found.items(), key=lambda pair: _STAGES.get(pair[0].kind, _LAST)))
+            for item in listed:
+                reference, resource = await self.objects.place(item)
+                resolved[reference] = Wanted(manifest, reference, resource, item)
+        return dict(sorted(resolved.items(), key=lambda pair: _STAGES.get(pair[0].kind, _LAST)))
 
-    async def run(self, wanted: Mapping[Reference, Wanted]) -> Outcome:
-        """Apply them all; raises KubernetesError where the API server is away."""
+    async def run(self, desired: Mapping[Reference, Wanted]) -> Outcome:
+        """Apply all objects. Raises KubernetesError if the API server is unreachable."""
         outcome = Outcome()
-        coming = {
-            _defined(each.object) for each in wanted.values() if each.reference.kind == "CustomResourceDefinition"
+        new_kinds = {
+            _defined_kind(item.object) for item in desired.values() if item.reference.kind == "CustomResourceDefinition"
         }
-        for reference, each in wanted.items():
-            resource = each.resource or (await self.objects.place(each.object))[1]
+        for reference, item in desired.items():
+            resource = item.resource or (await self.objects.place(item.object))[1]
             if resource is None:
-                told = outcome.waiting if (reference.group, reference.kind) in coming else outcome.refused
-                told[reference] = f"Kubernetes knows no {reference.kind} of {each.object.get('apiVersion')}"
+                errors = outcome.waiting if (reference.group, reference.kind) in new_kinds else outcome.refused
+                errors[reference] = f"Kubernetes has no kind {reference.kind} in {item.object.get('apiVersion')}"
                 continue
             try:
-                await self._one(each, resource, outcome)
+                await self._apply_object(item, resource, outcome)
             except KubernetesError as error:
                 if error.status is None:
                     raise
                 (outcome.waiting if passes(error) else outcome.refused)[reference] = why(error)
         return outcome
 
-    async def _one(self, wanted: Wanted, resource: Resource, outcome: Outcome) -> None:
-        reference = wanted.reference
+    async def _apply_object(self, desired: Wanted, resource: Resource, outcome: Outcome) -> None:
+        reference = desired.reference
         path = resource.path(reference.namespace, reference.name)
         before = await self.objects.get(path)
         if before and (other := keeper(before)):
             outcome.kept[reference] = other
             return
-        ready = self._ready(wanted, resource)
+        body = self._request_body(desired, resource)
         try:
-            await self._unite(path, before)
-            live = await self._applied(path, ready)
-            if await self._unite(path, live):  # an object that said no managers says them only now
-                live = await self._applied(path, ready)
-        except _KeptError as kept:
-            outcome.kept[reference] = kept.by
+            await self._upgrade_managers(path, before)
+            live = await self._apply(path, body)
+            if await self._upgrade_managers(path, live):  # an object without managedFields only gets them on apply
+                live = await self._apply(path, body)
+        except _TakenOverError as error:
+            outcome.kept[reference] = error.by
             return
         outcome.live[reference] = (path, live)
         if before is None or _content(before) != _content(live):
             outcome.changed[reference] = "is missing" if before is None else "differs"
 
-    def _ready(self, wanted: Wanted, resource: Resource) -> dict[str, Any]:
-        """Return the object as it is sent: in its namespace, and in the inventory."""
-        metadata = {key: value for key, value in wanted.object["metadata"].items() if value is not None}
+    def _request_body(self, desired: Wanted, resource: Resource) -> dict[str, Any]:
+        """Return the object to send, with its namespace and the inventory annotation."""
+        metadata = {key: value for key, value in desired.object["metadata"].items() if value is not None}
         metadata.pop("namespace", None)
         if resource.namespaced:
-            metadata["namespace"] = wanted.reference.namespace
+            metadata["namespace"] = desired.reference.namespace
         if self._inventoried:
             metadata["annotations"] = {**metadata.get("annotations", {}), inventory.ANNOTATION: inventory.NAME}
-        return _encoded({**wanted.object, "metadata": metadata})
+        return _encode_string_data({**desired.object, "metadata": metadata})
 
-    async def _unite(self, path: str, live: Object | None) -> bool:
-        """Count what Talos wrote by updates as applied; return whether there was any."""
+    async def _upgrade_managers(self, path: str, live: Object | None) -> bool:
+        """Convert Talos's Update entries in managedFields to an Apply entry, and return whether there were any."""
         entries = None if live is None or self._dry_run else managers.united(live)
         if live is None or entries is None:
             return False
-        # With its version: what somebody writes meanwhile is looked at anew.
+        # The resourceVersion makes a concurrent write fail this patch, so that it is retried.
         metadata = {"managedFields": entries, "resourceVersion": live["metadata"]["resourceVersion"]}
         await self._client.merge(path, {"metadata": metadata})
         return True
 
-    async def _applied(self, path: str, wanted: dict[str, Any]) -> Object:
-        """Apply an object without what belongs to others; raises _KeptError where they have more than replicas."""
+    async def _apply(self, path: str, desired: dict[str, Any]) -> Object:
+        """Apply an object, leaving the replica count to its owner. Raises _TakenOverError for any other conflict."""
         try:
-            return await self._client.apply(path, wanted, managers.TALOS, dry_run=self._dry_run)
+            return await self._client.apply(path, desired, managers.TALOS, dry_run=self._dry_run)
         except KubernetesError as error:
-            found = managers.conflicts(error)
-            if error.status != HTTPStatus.CONFLICT or not found:
+            conflicts = managers.conflicts(error)
+            if error.status != HTTPStatus.CONFLICT or not conflicts:
                 raise
-            others = {name: fields for name, fields in found.items() if not managers.is_talos(name)}
+            others = {name: fields for name, fields in conflicts.items() if not managers.is_talos(name)}
         if not others:
-            return await self._client.apply(path, wanted, managers.TALOS, force=True, dry_run=self._dry_run)
-        if {each for fields in others.values() for each in fields} != {_REPLICAS}:
-            raise _KeptError(", ".join(sorted(others)))
-        spec = {key: value for key, value in wanted["spec"].items() if key != "replicas"}
-        return await self._applied(path, {**wanted, "spec": spec})
+            return await self._client.apply(path, desired, managers.TALOS, force=True, dry_run=self._dry_run)
+        if {path_in_object for fields in others.values() for path_in_object in fields} != {_REPLICAS}:
+            raise _TakenOverError(", ".join(sorted(others)))
+        spec = {key: value for key, value in desired["spec"].items() if key != "replicas"}
+        return await self._apply(path, {**desired, "spec": spec})
 
 
-class _KeptError(Exception):
-    """Somebody else has fields that would change."""
+class _TakenOverError(Exception):
+    """Another field manager owns fields that the apply would change."""
 
     def __init__(self, by: str) -> None:
         super().__init__(by)
         self.by = by
 
 
-def _defined(definition: Object) -> tuple[str, str]:
+def _defined_kind(definition: Object) -> tuple[str, str]:
     spec = definition["spec"]
     return spec["group"], spec["names"]["kind"]
 
 
-def _encoded(wanted: dict[str, Any]) -> dict[str, Any]:
-    """A Secret with its texts as data: Kubernetes forgets who wrote a text, and would keep one that is taken out."""
-    if wanted.get("kind") != "Secret" or not wanted.get("stringData"):
-        return wanted
-    texts = {key: base64.b64encode(str(value).encode()).decode() for key, value in wanted["stringData"].items()}
-    rest = {key: value for key, value in wanted.items() if key != "stringData"}
-    return {**rest, "data": {**(wanted.get("data") or {}), **texts}}
+def _encode_string_data(desired: dict[str, Any]) -> dict[str, Any]:
+    """Move a Secret's stringData to data. Ownership of stringData is not tracked, so removed keys would stay."""
+    if desired.get("kind") != "Secret" or not desired.get("stringData"):
+        return desired
+    texts = {key: base64.b64encode(str(value).encode()).decode() for key, value in desired["stringData"].items()}
+    rest = {key: value for key, value in desired.items() if key != "stringData"}
+    return {**rest, "data": {**(desired.get("data") or {}), **texts}}
 
 
-def _content(found: Object) -> dict[str, Any]:
-    """An object without what counts its changes, and without the note of its inventory."""
-    counts = ("annotations", "generation", "managedFields", "resourceVersion")
-    metadata = {key: value for key, value in found["metadata"].items() if key not in counts}
-    annotations = found["metadata"].get("annotations") or {}
+def _content(live: Object) -> dict[str, Any]:
+    """Return an object without its status, its change tracking metadata and the inventory annotation."""
+    volatile = ("annotations", "generation", "managedFields", "resourceVersion")
+    metadata = {key: value for key, value in live["metadata"].items() if key not in volatile}
+    annotations = live["metadata"].get("annotations") or {}
     metadata["annotations"] = {key: value for key, value in annotations.items() if key != inventory.ANNOTATION}
-    return {key: value for key, value in found.items() if key not in ("metadata", "status")} | {"metadata": metadata}
+    return {key: value for key, value in live.items() if key not in ("metadata", "status")} | {"metadata": metadata}

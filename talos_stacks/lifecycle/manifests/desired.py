@@ -1,4 +1,4 @@
-"""What the control planes say should be in Kubernetes: asked until each of them says all of it."""
+"""Read the desired manifests from the control planes, and wait until each one's list is complete."""
 
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
@@ -13,17 +13,19 @@ from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.versions import read_version
 
-_INVENTORY = 12
-"""The last minor version of Talos without an inventory of what it has made."""
+_LAST_MINOR_WITHOUT_INVENTORY = 12
+"""The last minor version of Talos that keeps no inventory of its objects."""
 _HIDDEN = "a manifest whose name is a secret"
 
 
 @dataclass(frozen=True)
 class Listing:
-    """The objects of each manifest by its name on the machines, secrets in them.
+    """The objects of each manifest, by resource ID. They may contain secrets.
 
-    ``prunes``: the Talos of all control planes keeps an inventory. ``staged`` are those that keep other manifests for
-    their next boot. ``hidden`` are manifests whose names can be secrets.
+    Attributes:
+        prunes: All control planes run a Talos version that keeps an inventory.
+        staged: The control planes that have different manifests staged for their next boot.
+        hidden: The manifests whose names may be secrets.
     """
 
     manifests: Mapping[str, Sequence[Object]] = field(repr=False)
@@ -32,50 +34,54 @@ class Listing:
     hidden: frozenset[str] = frozenset()
 
     def told(self, manifest: str) -> str:
-        """Return how messages name a manifest."""
-        return _HIDDEN if manifest in self.hidden else f"the manifest {name_of(manifest)}"
+        """Return a manifest's name for messages."""
+        return _HIDDEN if manifest in self.hidden else f"manifest {name_of(manifest)}"
 
 
 async def listing(manifests: Manifests, fleet: Fleet, patience: Patience) -> Listing:
-    """Ask all control planes. What one of them lists is wanted; raises NotReady where one cannot say all of it."""
-    asked = (_of(plane, manifests, fleet, patience) for plane in manifests.control_planes)
-    found = await all_of(asked)
+    """Return the union of all control planes' manifests. Raises NotReady if a list stays incomplete."""
+    queries = (_query(node, manifests, fleet, patience) for node in manifests.control_planes)
+    listings = await all_of(queries)
     return Listing(
-        {name: objects for each in reversed(found) for name, objects in each.manifests.items()},
-        all(each.prunes for each in found),
-        tuple(name for each in found for name in each.staged),
-        frozenset().union(*(each.hidden for each in found)),
+        {name: objects for result in reversed(listings) for name, objects in result.manifests.items()},
+        all(result.prunes for result in listings),
+        tuple(name for result in listings for name in result.staged),
+        frozenset().union(*(result.hidden for result in listings)),
     )
 
 
-async def _of(plane: Machine, manifests: Manifests, fleet: Fleet, patience: Patience) -> Listing:
-    async def look() -> Listing | Unmet:
+async def _query(node: Machine, manifests: Manifests, fleet: Fleet, patience: Patience) -> Listing:
+    async def probe() -> Listing | Unmet:
         try:
-            client = await fleet.client(plane)
+            client = await fleet.client(node)
             version, texts, listed = (
                 await client.version(),
                 await client.machine_configurations(),
                 await client.manifests(),
             )
         except TalosError as error:
-            return Unmet(error.message, error.cure, "it to list its manifests")
-        runs = declared(texts.get("v1alpha1", ""))
-        hidden = runs.manifests.keys() - manifests.names
-        if lacking := _lacking(runs.manifests.keys(), hidden, {name_of(each) for each in listed}):
-            cure = f"`talosctl -n {plane.address} dmesg` says why: an address must answer it, and be YAML"
-            return Unmet(f"it does not have {lacking}", cure, "it to list its manifests")
+            return Unmet(error.message, error.cure, "the node to list its manifests")
+        active = declared(texts.get("v1alpha1", ""))
+        hidden = active.manifests.keys() - manifests.names
+        if absent := _missing_manifests(
+            active.manifests.keys(), hidden, {name_of(manifest_id) for manifest_id in listed}
+        ):
+            cure = f"see `talosctl -n {node.address} dmesg`; a manifest URL must be reachable and return YAML"
+            return Unmet(f"missing {absent}", cure, "the node to list its manifests")
         release = read_version(version.tag)
-        staged = (plane.name,) if declared(texts.get("persistent", "")) not in (runs, declared("")) else ()
-        prunes = release is not None and release.contract.after(_INVENTORY)
-        return Listing(listed, prunes, staged, frozenset(each for each in listed if name_of(each) in hidden))
+        staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
+        prunes = release is not None and release.contract.after(_LAST_MINOR_WITHOUT_INVENTORY)
+        return Listing(
+            listed, prunes, staged, frozenset(manifest_id for manifest_id in listed if name_of(manifest_id) in hidden)
+        )
 
-    return await until_met(plane, look, patience)
+    return await until_met(node, probe, patience)
 
 
-def _lacking(wanted: Set[str], hidden: Set[str], listed: Set[str]) -> str:
-    """Name what a machine should list and does not: without it, what runs would count as no longer wanted."""
+def _missing_manifests(expected: Set[str], hidden: Set[str], listed: Set[str]) -> str:
+    """Name the manifests that a node should list but does not. Their objects would otherwise be pruned."""
     if not listed:
-        return ""  # Talos that is ready never lists none
-    if missing := wanted - listed:
-        return ", ".join(sorted(_HIDDEN if each in hidden else f"the manifest {each}" for each in missing))
-    return "" if listed - wanted else "Talos's own manifests"
+        return ""  # a ready Talos always lists some; the caller handles an empty list
+    if missing := expected - listed:
+        return ", ".join(sorted(_HIDDEN if name in hidden else f"manifest {name}" for name in missing))
+    return "" if listed - expected else "Talos's built-in manifests"

@@ -1,4 +1,4 @@
-"""What Kubernetes says of an object that it does not take, without any value of the object: it can be a secret."""
+"""Describe why Kubernetes rejected an object, without quoting its values, which may be secrets."""
 
 import re
 from http import HTTPStatus
@@ -6,32 +6,32 @@ from http import HTTPStatus
 from talos_stacks.clients.kubernetes import KubernetesError
 
 _WEBHOOK = re.compile(r'webhook "([^"]+)"')
-_TYPED = re.compile(r"(?<=\s)\.(\S+): (expected \w+|field not declared in schema)")
-"""What is wrong with the form of an object, which Kubernetes answers with a fault of its own."""
-_FIXED = ("immutable", "cannot change", "may not change", "updates to")
-_PASSING = frozenset((HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS))
+_SCHEMA_ERROR = re.compile(r"(?<=\s)\.(\S+): (expected \w+|field not declared in schema)")
+"""Schema errors, which Kubernetes reports as an internal server error."""
+_IMMUTABLE = ("immutable", "cannot change", "may not change", "updates to")
+_TRANSIENT = frozenset((HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS))
 
 
 def passes(error: KubernetesError) -> bool:
-    """Whether the same call may succeed later: what serves it is away, or somebody wrote at the same moment."""
-    away = error.status in _PASSING or (error.status or 0) >= HTTPStatus.INTERNAL_SERVER_ERROR
-    return away and not _TYPED.search(error.said)
+    """Return whether a retry may succeed: the server or a webhook is unavailable, or a concurrent write conflicted."""
+    is_retryable = error.status in _TRANSIENT or (error.status or 0) >= HTTPStatus.INTERNAL_SERVER_ERROR
+    return is_retryable and not _SCHEMA_ERROR.search(error.said)
 
 
 def is_fixed(error: KubernetesError) -> bool:
-    """Whether a field is refused because it never changes in an object that is there."""
-    return any(words in each.said for each in error.causes for words in _FIXED)
+    """Return whether the error is about changing an immutable field."""
+    return any(phrase in cause.said for cause in error.causes for phrase in _IMMUTABLE)
 
 
 def why(error: KubernetesError) -> str:
-    """Say what is refused and by whom."""
+    """Describe what was rejected, and by whom."""
     if webhook := _WEBHOOK.search(error.said):
-        return f"the webhook {webhook[1]} {'does not answer' if passes(error) else 'refuses it'}"
-    if wrong := _TYPED.findall(error.said):
-        return "; ".join(f"{field}: {words}" for field, words in wrong)
-    fields = ", ".join(dict.fromkeys(each.field for each in error.causes if each.field))
+        return f"the webhook {webhook[1]} {'does not respond' if passes(error) else 'rejects the object'}"
+    if mismatches := _SCHEMA_ERROR.findall(error.said):
+        return "; ".join(f"{field}: {phrase}" for field, phrase in mismatches)
+    fields = ", ".join(dict.fromkeys(cause.field for cause in error.causes if cause.field))
     if fields and is_fixed(error):
-        return f"{fields} never changes in an object that is there"
+        return f"{fields} is immutable"
     if error.status == HTTPStatus.NOT_FOUND:
-        return "its namespace is not there"
-    return f"Kubernetes refuses {fields or 'it'} ({error.reason or error.status})"
+        return "its namespace does not exist"
+    return f"Kubernetes rejects {fields or 'the object'} ({error.reason or error.status})"

@@ -1,4 +1,4 @@
-"""What Talos has made and no manifest has any more: deleted, unless somebody else keeps it or would lose by it."""
+"""Delete objects that Talos created and no manifest has anymore, unless others own them or would lose data."""
 
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
@@ -10,52 +10,52 @@ from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.lifecycle.manifests.errors import passes, why
 
 _LAST = {"CustomResourceDefinition": 1, "Namespace": 2}
-"""What holds others goes after them."""
+"""The deletion order: kinds that contain other objects come last."""
 
 
 @dataclass
 class Unlisted:
-    """What came of objects in the inventory that no manifest has."""
+    """The result of pruning the inventory's objects that no manifest has."""
 
     deleted: list[Reference] = field(default_factory=list)
     stays: dict[Reference, str] = field(default_factory=dict)
-    """Why an object is left as it is: Talos has forgotten it."""
+    """The objects that were only dropped from the inventory, each with the reason."""
 
 
 class Pruning:
-    """Speaks to one API server; raises KubernetesError."""
+    """Prunes through one API server. Methods raise KubernetesError."""
 
     def __init__(self, client: Client, objects: Objects, wanted: Collection[Reference]) -> None:
-        """Ask nothing yet; ``wanted`` is what manifests have."""
+        """``wanted`` has the objects of the current manifests."""
         self._client = client
         self._objects = objects
         self._wanted = frozenset(wanted)
 
     async def look(self) -> list[Reference]:
-        """Return what would be deleted, and change nothing."""
+        """Return the objects that `run` would delete."""
         return [
             reference
             for reference in await self._unlisted()
-            if (found := await self._found(reference)) and not await self._kept(found[1])
+            if (located := await self._locate(reference)) and not await self._reason_to_keep(located[1])
         ]
 
     async def run(self) -> Unlisted:
-        """Delete it. What is gone, or stays with others, leaves the inventory."""
+        """Delete the unlisted objects, and drop them from the inventory whether or not they could be deleted."""
         result, unlisted = Unlisted(), await self._unlisted()
         for reference in unlisted:
-            found = await self._found(reference)
-            if found is None:
+            located = await self._locate(reference)
+            if located is None:
                 continue
-            path, live = found
-            if reason := await self._kept(live) or await self._deleted(path, live):
+            path, live = located
+            if reason := await self._reason_to_keep(live) or await self._delete(path, live):
                 result.stays[reference] = reason
             else:
                 result.deleted.append(reference)
         await inventory.write(self._client, remove=unlisted)
         return result
 
-    async def _deleted(self, path: str, live: Object) -> str:
-        """Delete an object; say why it must not be."""
+    async def _delete(self, path: str, live: Object) -> str:
+        """Delete an object. Return why Kubernetes permanently rejected that, or an empty string."""
         try:
             await self._client.delete(path, live["metadata"]["uid"])
         except KubernetesError as error:
@@ -65,26 +65,26 @@ class Pruning:
         return ""
 
     async def _unlisted(self) -> list[Reference]:
-        found = await inventory.read(self._client) - self._wanted
-        return sorted(found, key=lambda each: (_LAST.get(each.kind, 0), each))
+        stale = await inventory.read(self._client) - self._wanted
+        return sorted(stale, key=lambda reference: (_LAST.get(reference.kind, 0), reference))
 
-    async def _found(self, reference: Reference) -> tuple[str, Object] | None:
-        """Return the path and the object, None where it is gone."""
+    async def _locate(self, reference: Reference) -> tuple[str, Object] | None:
+        """Return the API path and the live object, or None if the object is gone."""
         resource = await self._objects.resource(reference.group, reference.kind)
         if resource is None:
             return None
-        # Talos 1.13 noted objects of the whole cluster with a namespace, if their manifest had one.
+        # Talos 1.13 recorded a cluster-scoped object with a namespace if its manifest had one.
         if not resource.namespaced and replace(reference, namespace="") in self._wanted:
             return None
         path = resource.path(reference.namespace, reference.name)
         live = await self._objects.get(path)
         return (path, live) if live and not live["metadata"].get("deletionTimestamp") else None
 
-    async def _kept(self, live: Object) -> str:
-        """Say why an object stays; empty where it is Talos's alone."""
+    async def _reason_to_keep(self, live: Object) -> str:
+        """Return why an object must be kept, or an empty string if it belongs to Talos alone."""
         if other := keeper(live):
-            return f"{other} has it"
+            return f"{other} manages it"
         if others := managers.others(live):
             return f"{', '.join(others)} took it over"
         inside = await held(self._client, live)
-        return f"{inside} in it would be deleted too" if inside else ""
+        return f"it contains {inside}, which would be deleted too" if inside else ""

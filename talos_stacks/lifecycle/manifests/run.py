@@ -1,4 +1,4 @@
-"""Bringing Kubernetes to the manifests that the control planes list: all of it looked at anew in every round."""
+"""Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
 
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping
@@ -18,23 +18,24 @@ from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
 from talos_stacks.lifecycle.node.kubernetes_node import at_work, ready_api
 
 _MANUAL = "docs/operations.md, Manifests"
-_CORRECT = (
-    "correct the manifest, or put back what it said; for a field that never changes, `kubectl delete` the object and"
-    " run `up` again, which makes it anew"
+_REJECTED_HINT = (
+    "correct the manifest or revert the change; to change an immutable field, `kubectl delete` the object and run `up`"
+    " again to recreate it"
 )
 
 
 async def bring(manifests: Manifests, credentials: Credentials, report: Report, *, prunes: bool) -> dict[str, str]:
-    """Apply what is listed, then delete what is not any more, then wait for pods. Raises Refused.
+    """Apply the manifests, prune, and wait for rollouts. Raises Refused.
 
-    Returns what is left to the next run, by object or machine. Without ``prunes`` that is what would be deleted.
+    Returns the drift that is left for the next update, by object or node. Without ``prunes``, that includes the objects
+    that would have been deleted.
     """
     async with at_work(manifests.timeout, credentials, report) as (fleet, patience):
         return await _Sync(manifests, fleet, patience).run(prunes=prunes)
 
 
 class _Sync:
-    """Owns the way of one cluster: what the last round found."""
+    """The sync of one cluster, with the results of its latest attempt."""
 
     def __init__(self, manifests: Manifests, fleet: Fleet, patience: Patience) -> None:
         self._manifests = manifests
@@ -44,91 +45,94 @@ class _Sync:
         self._wanted: Mapping[Reference, Wanted] = {}
         self._outcome = Outcome()
         self._changed: set[Reference] = set()
-        self._left: dict[str, str] = {}
+        self._drift: dict[str, str] = {}
 
     async def run(self, *, prunes: bool) -> dict[str, str]:
-        found = await listing(self._manifests, self._fleet, self._patience)
-        if not found.manifests:
-            self._patience.report("the control planes list no manifests: nothing is brought to Kubernetes")
+        current = await listing(self._manifests, self._fleet, self._patience)
+        if not current.manifests:
+            self._patience.report("the control planes list no manifests, so there is nothing to apply")
             return {}
-        while found != self._listing:
-            if not found.manifests:  # as after a reboot; all that runs would count as no longer wanted
-                raise Refused("the control planes list no manifests any more; nothing was deleted; run `up` again")
-            # Again until it stays so: a machine may take a new configuration into use a moment later.
-            self._listing = found
-            await self._until("its manifests to be applied", self._apply)
-            found = await listing(self._manifests, self._fleet, self._patience)
-        self._tell_kept()
+        while current != self._listing:
+            if not current.manifests:  # as after a reboot; pruning would now delete everything
+                raise Refused("the control planes no longer list any manifests; nothing was deleted; run `up` again")
+            # Repeat until the list is stable, because a new machine config may take effect a moment later.
+            self._listing = current
+            await self._retry("the manifests to be applied", self._apply)
+            current = await listing(self._manifests, self._fleet, self._patience)
+        self._report_taken_over()
         if self._outcome.refused:
-            lines = [f"{self._name(each)}: {reason}" for each, reason in self._outcome.refused.items()]
-            raise Refused("\n".join([*lines, f"{_CORRECT}; nothing was deleted"]))
-        if found.prunes:
-            await self._until("what no manifest has any more", self._prune if prunes else self._leave)
-        await self._until("the pods of its manifests", self._rolled_out)
-        return {**dict.fromkeys(found.staged, STAGED), **self._left}
+            lines = [f"{self._name(reference)}: {reason}" for reference, reason in self._outcome.refused.items()]
+            raise Refused("\n".join([*lines, f"{_REJECTED_HINT}; nothing was deleted"]))
+        if current.prunes:
+            await self._retry("obsolete objects to be pruned", self._prune if prunes else self._record_prunable)
+        await self._retry("the manifests' workloads to roll out", self._rolled_out)
+        return {**dict.fromkeys(current.staged, STAGED), **self._drift}
 
-    async def _until(self, waiting_for: str, work: Callable[[Client], Awaitable[str]]) -> None:
-        """Work with an API server that is ready, again and again until nothing is missing."""
-        planes = self._manifests.control_planes
+    async def _retry(self, waiting_for: str, work: Callable[[Client], Awaitable[str]]) -> None:
+        """Call ``work`` with a ready API server until it returns an empty string, which means that it is done."""
+        control_planes = self._manifests.control_planes
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             try:
-                api = await ready_api(self._fleet, planes, planes[-1], self._patience)
+                api = await ready_api(self._fleet, control_planes, control_planes[-1], self._patience)
                 missing = await work(api)
             except KubernetesError as error:
                 missing = str(error) if error.status is None else why(error)
-            return Unmet(missing, "`kubectl describe` says more; `up` again goes on", waiting_for) if missing else None
+            hint = "see `kubectl describe`, then run `up` again to resume"
+            return Unmet(missing, hint, waiting_for) if missing else None
 
-        await until_met(planes[0], look, self._patience)
+        await until_met(control_planes[0], probe, self._patience)
 
     async def _apply(self, api: Client) -> str:
         applying = Applying(api, inventoried=self._listing.prunes)
         self._wanted = await applying.wanted(self._listing.manifests)
         if self._listing.prunes:
-            # First, so that nothing is made that a later run would not know of.
-            there = {each.reference for each in self._wanted.values() if each.resource}
-            await inventory.write(api, add=there - await inventory.read(api))
+            # Update the inventory first, so that an interrupted update leaves no untracked object.
+            known = {item.reference for item in self._wanted.values() if item.resource}
+            await inventory.write(api, add=known - await inventory.read(api))
         self._outcome = await applying.run(self._wanted)
-        for each, before in self._outcome.changed.items():
-            self._changed.add(each)
-            self._patience.report(f"{self._name(each)} {'was made' if before == 'is missing' else 'was changed'}")
-        return "" if self._outcome.refused else _joined(self._outcome.waiting)
+        for reference, before in self._outcome.changed.items():
+            self._changed.add(reference)
+            self._patience.report(f"{self._name(reference)} was {'created' if before == 'is missing' else 'updated'}")
+        return "" if self._outcome.refused else _format_reasons(self._outcome.waiting)
 
     async def _prune(self, api: Client) -> str:
         unlisted = await Pruning(api, Objects(api), self._wanted).run()
-        for each in unlisted.deleted:
-            self._patience.report(f"{each} is in no manifest any more and was deleted")
-        for each, reason in unlisted.stays.items():
-            self._patience.report(f"{each} is in no manifest any more and stays: {reason}")
+        for reference in unlisted.deleted:
+            self._patience.report(f"{reference} is no longer in any manifest and was deleted")
+        for reference, reason in unlisted.stays.items():
+            self._patience.report(f"{reference} is no longer in any manifest but was kept: {reason}")
         return ""
 
-    async def _leave(self, api: Client) -> str:
-        found = await Pruning(api, Objects(api), self._wanted).look()
-        self._left = dict.fromkeys(map(str, found), UNLISTED)
+    async def _record_prunable(self, api: Client) -> str:
+        prunable = await Pruning(api, Objects(api), self._wanted).probe()
+        self._drift = dict.fromkeys(map(str, prunable), UNLISTED)
         return ""
 
     async def _rolled_out(self, api: Client) -> str:
         down = await rollouts.down(api)
         missing: dict[Reference, str] = {}
-        for each, (path, live) in self._outcome.live.items() if down is not None else ():
+        for reference, (path, live) in self._outcome.live.items() if down is not None else ():
             if rollouts.rolls_out(live):
-                missing[each] = rollouts.behind(await api.get(path), down=down or 0, serves=each in self._changed)
-        return _joined({each: reason for each, reason in missing.items() if reason})
+                missing[reference] = rollouts.behind(
+                    await api.get(path), down=down or 0, serves=reference in self._changed
+                )
+        return _format_reasons({reference: reason for reference, reason in missing.items() if reason})
 
-    def _tell_kept(self) -> None:
-        """Name what others took over, once for each manifest."""
-        found: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
-        for each, by in self._outcome.kept.items():
-            found[self._listing.told(self._wanted[each].manifest), by].append(str(each))
-        for (manifest, by), objects in found.items():
+    def _report_taken_over(self) -> None:
+        """Report the objects that other tools have taken over, in one line for each manifest and tool."""
+        groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+        for reference, by in self._outcome.kept.items():
+            groups[self._listing.told(self._wanted[reference].manifest), by].append(str(reference))
+        for (manifest, by), objects in groups.items():
             self._patience.report(
-                f"{', '.join(objects)} of {manifest}: {by} took over what would change, so it stays as it is; take it"
-                f" out of the patch to hand it over for good, or take it back ({_MANUAL})"
+                f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
+                f" remove it from the patch to hand it over permanently, or take it back ({_MANUAL})"
             )
 
     def _name(self, reference: Reference) -> str:
         return f"{reference} of {self._listing.told(self._wanted[reference].manifest)}"
 
 
-def _joined(found: Mapping[Reference, str]) -> str:
-    return "; ".join(f"{each}: {reason}" for each, reason in found.items())
+def _format_reasons(reasons: Mapping[Reference, str]) -> str:
+    return "; ".join(f"{reference}: {reason}" for reference, reason in reasons.items())

@@ -1,4 +1,4 @@
-"""The bootstrap manifests of a cluster, as a resource: its properties, and what a change of them means."""
+"""Inputs of the Manifests resource, and how they are compared with the state."""
 
 import json
 from collections.abc import Mapping
@@ -11,16 +11,16 @@ from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 ADDED, CHANGED, REMOVED = "added", "changed", "removed"
-UNLISTED = "is in no manifest any more: it is deleted"
-STAGED = "keeps other manifests for its next boot"
-"""What can be on record as left to the next run, of an object and of a machine."""
+# Descriptions in the ``drift`` output, of an object and of a node.
+UNLISTED = "is no longer in any manifest and will be deleted"
+STAGED = "has different manifests staged for its next boot"
 
 
 @dataclass(frozen=True)
 class Manifests:
-    """Whose manifests they are, and how long each step may take, in seconds.
+    """The control planes to read manifests from. ``timeout`` is in seconds, for each step.
 
-    ``names`` are those of the manifests in the configuration that may be shown.
+    ``names`` are the manifest names that are safe to show in messages.
     """
 
     control_planes: tuple[Machine, ...]
@@ -29,12 +29,12 @@ class Manifests:
 
     @classmethod
     def of(cls, inputs: Mapping[str, Any]) -> "Manifests":
-        """Take checked inputs."""
-        planes = (Machine(each["node"], each["address"]) for each in inputs["controlPlanes"])
-        return cls(tuple(planes), frozenset(inputs["manifests"]), float(inputs["timeout"]))
+        """Build it from validated inputs."""
+        control_planes = (Machine(node["node"], node["address"]) for node in inputs["controlPlanes"])
+        return cls(tuple(control_planes), frozenset(inputs["manifests"]), float(inputs["timeout"]))
 
 
-_KINDS: Kinds = {
+_TYPES: Kinds = {
     "controlPlanes": list,
     "talos": str,
     "settings": str,
@@ -43,23 +43,23 @@ _KINDS: Kinds = {
     "living": bool,
 }
 
-failures = partial(mistakes, kinds=_KINDS, resource="Manifests")
-"""Yields what is wrong with inputs."""
+failures = partial(mistakes, kinds=_TYPES, resource="Manifests")
+"""Yields the property and the reason for each invalid input."""
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, str]:
-    """Return the places that differ from what is on record or was seen by a refresh, each with how."""
-    found = {name: CHANGED for name in ("talos", "settings") if inputs.get(name) not in (state.get(name), UNKNOWN)}
+    """Return the property paths that differ from the state, each with its kind of change."""
+    diffs = {name: CHANGED for name in ("talos", "settings") if inputs.get(name) not in (state.get(name), UNKNOWN)}
     before, after = state.get("manifests") or {}, inputs.get("manifests")
     if isinstance(after, dict):
-        found |= {f"manifests[{json.dumps(name)}]": how for name, how in changes(before, after).items()}
-    return found | ({"drift": REMOVED} if state.get("drift") else {})
+        diffs |= {f"manifests[{json.dumps(name)}]": kind for name, kind in changes(before, after).items()}
+    return diffs | ({"drift": REMOVED} if state.get("drift") else {})
 
 
 def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str, str]:
-    """Return how each manifest changes that does, by its name; of one that is not known yet nothing is said."""
-    found = {}
+    """Return the kind of change for each changed manifest, by name. Unknown values are no change."""
+    diffs = {}
     for name in dict.fromkeys((*before, *after)):
         if after.get(name) not in (before.get(name), UNKNOWN):
-            found[name] = REMOVED if name not in after else CHANGED if name in before else ADDED
-    return found
+            diffs[name] = REMOVED if name not in after else CHANGED if name in before else ADDED
+    return diffs

@@ -1,4 +1,4 @@
-"""Ending the membership of one machine: one step after the other, each derived from what is seen then."""
+"""Remove one node from its cluster: observe its state, take the next step, and repeat."""
 
 import asyncio
 import contextlib
@@ -21,51 +21,50 @@ from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Seen, State, Step, next_step
 
 DESTROY = "TALOS_STACKS_DESTROY"
-"""The variable that says that the whole cluster goes: nobody is left to move pods to, or to keep a majority."""
-_SILENCE = 30.0
-"""Seconds after which a machine that Kubernetes has not heard of either is taken to be dead."""
-_LOOK = Patience(timeout=5)
-_BROKEN = 500  # the first status that says nothing of what was asked
+"""The environment variable that is set when the whole cluster is destroyed, which skips drains and quorum checks."""
+_DEAD_AFTER = 30.0
+"""Seconds without a response after which a machine counts as dead, if its Node is not ready either."""
+_QUICK_PROBE = Patience(timeout=5)
+_SERVER_ERROR = 500  # from this HTTP status on, the outcome of a request is unknown
 _ATTEMPTS = 5
-"""How often a step is taken anew because who served it went away: the machine, or a control plane that leaves too."""
+"""How often to try again after losing the connection to the machine, or to a control plane that is also removed."""
 _RESETS = 3
-"""How often a control plane is asked to leave etcd within its reset.
+"""How often to request a graceful reset of a control plane.
 
-Talos waits for members that are not connected. At any other answer of etcd's, such as that a request timed out, it
-boots as it was.
+Talos waits for disconnected members. On any other etcd error, such as a timeout, it aborts the reset and reboots.
 """
 _one_at_a_time = asyncio.Lock()
 
 
 def silence(timeout: float) -> float:
-    """Return the seconds without an answer after which a machine is taken to be dead, where waits last ``timeout``."""
-    return min(_SILENCE, timeout / 4)
+    """Return the seconds without a response after which a machine counts as dead, given the timeout of a wait."""
+    return min(_DEAD_AFTER, timeout / 4)
 
 
 async def end(membership: Membership, credentials: Credentials, report: Report) -> None:
-    """End it, wherever an earlier run left it. Raises Refused."""
+    """Remove the node, or resume its removal. Raises Refused."""
     async with at_work(membership.timeout, credentials, report) as (fleet, patience):
-        alone = DESTROY in os.environ or await _never_was(membership, credentials)
+        alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
-            await _Ending(membership, credentials, fleet, patience, alone=alone).run()
+            await _Removal(membership, credentials, fleet, patience, alone=alone).run()
 
 
 async def end_name(membership: Membership, credentials: Credentials, report: Report) -> None:
-    """End what a machine has of a former name: it runs on as another node. Raises Refused."""
-    report(f"{label(membership.machine)}: its machine is another node's; it runs on, and the Node of its old name goes")
+    """Delete the stale Node of a machine that keeps running under a new name. Raises Refused."""
+    report(f"{label(membership.machine)}: the machine keeps running under a new name; deleting its old Node")
     async with at_work(membership.timeout, credentials, report) as (fleet, patience):
         await MachineNode(membership, fleet, patience).delete_former()
 
 
-async def _never_was(membership: Membership, credentials: Credentials) -> bool:
-    """Tell whether all control planes say that they have no etcd: then there is no cluster."""
-    planes = dict.fromkeys((*membership.control_planes, membership.machine))
-    asked = [plane for plane in planes if membership.is_control_plane or plane != membership.machine]
-    return (await etcd.existence(asked, credentials, patience=_LOOK)).yes is False
+async def _has_no_etcd(membership: Membership, credentials: Credentials) -> bool:
+    """Return whether all control planes report that they have no etcd, which means that there is no cluster."""
+    candidates = dict.fromkeys((*membership.control_planes, membership.machine))
+    control_planes = [node for node in candidates if membership.is_control_plane or node != membership.machine]
+    return (await etcd.existence(control_planes, credentials, patience=_QUICK_PROBE)).yes is False
 
 
-class _Ending:
-    """Owns the way of one machine. ``alone``: no cluster is left behind that would miss it."""
+class _Removal:
+    """The removal of one node. ``alone`` means that no cluster remains, so the machine only needs a reset."""
 
     def __init__(
         self, membership: Membership, credentials: Credentials, fleet: Fleet, patience: Patience, *, alone: bool
@@ -77,15 +76,15 @@ class _Ending:
         self._patience = patience
         self._alone = alone
         self._node = MachineNode(membership, fleet, patience)
-        self._seat = EtcdSeat(membership, fleet, patience)
-        self._reset_under = ""  # the boot that was asked to reset the machine
+        self._etcd_member = EtcdSeat(membership, fleet, patience)
+        self._reset_boot_id = ""  # the boot ID at the time of the reset request
         self._resets = 0
         self._reset_wait = patience
         self._steps: Mapping[Step, Callable[[], Awaitable[None]]] = {
             Step.LEAVE: self._leave,
             Step.RESET: self._reset,
             Step.WAIT: self._wait,
-            Step.REMOVE: self._seat.be_removed,
+            Step.REMOVE: self._etcd_member.be_removed,
             Step.DELETE_NODE: self._node.delete,
         }
 
@@ -94,47 +93,47 @@ class _Ending:
         attempts = _ATTEMPTS
         while True:
             try:
-                seen = await self._look()
-                step = next_step(seen)
+                observed = await self._observe()
+                step = next_step(observed)
                 if step is Step.NOTHING:
                     return
-                self._patience.report(f"{label(self._machine)}: it {seen.state.value}; next: {step.value}")
+                self._patience.report(f"{label(self._machine)}: {observed.state.value}; next: {step.value}")
                 await self._steps[step]()
             except (KubernetesError, TalosError) as error:
                 attempts -= 1
-                if not attempts or not _went_away(error):
+                if not attempts or not _was_interrupted(error):
                     raise
 
-    async def _look(self) -> Seen:
-        """Look until all that has to be known is known. Raises NotReady."""
+    async def _observe(self) -> Seen:
+        """Poll until the state of the machine, its etcd member and its Node are all known. Raises NotReady."""
         clock = asyncio.get_running_loop().time
-        began = clock()
+        start = clock()
 
-        async def look() -> Seen | Unmet:
+        async def probe() -> Seen | Unmet:
             state = await self._state()
             if isinstance(state, Unmet):
                 return state
-            member, node = await self._left_behind()
+            member, node = await self._cluster_entries()
             if state is State.IS_SILENT and node and node.is_foreign:
-                self._patience.report(f"{label(self._machine)}: runs {node.system}, not Talos, and is left alone")
+                self._patience.report(f"{label(self._machine)}: skipped, because it runs {node.system}, not Talos")
                 return Seen(state, member=False, node=False)
             if member is None:
-                cure = "`talosctl etcd members` on each of them says what they know; restore the quorum first"
-                return Unmet("none of them says so", cure, "the control planes to say who the members of etcd are")
-            doubt = self._doubt(member, node, clock() - began) if state is State.IS_SILENT else None
+                cure = "restore quorum first; run `talosctl etcd members` against each control plane"
+                return Unmet("no control plane returned it", cure, "the etcd member list")
+            doubt = self._reason_to_wait(member, node, clock() - start) if state is State.IS_SILENT else None
             return doubt or Seen(state, member, node is not None)
 
-        return await until_met(self._machine, look, self._patience)
+        return await until_met(self._machine, probe, self._patience)
 
-    async def _left_behind(self) -> tuple[bool | None, Node | None]:
-        """Return whether etcd has it as a member, None where nobody says so, and its Node."""
+    async def _cluster_entries(self) -> tuple[bool | None, Node | None]:
+        """Return whether the machine is an etcd member (None if unknown), and its Node."""
         if self._alone:
             return False, None
-        member = await self._seat.taken() if self._membership.is_control_plane else False
+        member = await self._etcd_member.taken() if self._membership.is_control_plane else False
         return member, await self._node.read()
 
     async def _state(self) -> State | Unmet:
-        """Ask the machine what it does; a machine of somebody else's is not a state."""
+        """Return the machine's state, or an Unmet if it rejects the call, as a node of another cluster does."""
         try:
             status = await (await self._fleet.client(self._machine)).machine_status()
         except TalosError as error:
@@ -142,112 +141,111 @@ class _Ending:
                 return State.WAITS
             if error.code in CUT_OFF:
                 return State.IS_SILENT
-            return Unmet(error.message, error.cure, "it to answer with the certificate of its cluster")
+            return Unmet(error.message, error.cure, "the Talos API to respond with the cluster's certificate")
         return State.GOES_DOWN if status.stage.ends else State.RUNS
 
-    def _doubt(self, member: bool, node: Node | None, silent: float) -> Unmet | None:
-        """Say why a machine that has been silent for so many seconds may not be gone."""
+    def _reason_to_wait(self, member: bool, node: Node | None, silent: float) -> Unmet | None:
+        """Return why a machine that has not responded for ``silent`` seconds may still be running, or None."""
         if node and node.ready:
-            cure = "let it be reached from here; if it is to go as it is, switch it off"
-            return Unmet("no answer, but Kubernetes says that its Node is ready", cure, "it to answer")
-        # One that did not leave etcd boots as it was, also where it would have been switched off.
-        comes_back = bool(self._reset_under) and (self._membership.reboot or member)
+            cure = "make the machine reachable from here, or power it off to remove it without a reset"
+            return Unmet("no response, but Kubernetes reports its Node as ready", cure, "the Talos API to respond")
+        # A control plane that failed to leave etcd reboots, even if it was told to power off.
+        comes_back = bool(self._reset_boot_id) and (self._membership.reboot or member)
         longest = self._patience.timeout / 2 if comes_back else silence(self._patience.timeout)
         if silent < longest:
-            what = "it to come back from its reset" if comes_back else "it to answer"
-            return Unmet("no answer", "look at its console", what)
-        self._patience.report(f"{label(self._machine)}: has not answered for {silent:.0f} s; it is taken to be gone")
+            what = "the node to come back from its reset" if comes_back else "the Talos API to respond"
+            return Unmet("no response", "check the node's console", what)
+        self._patience.report(f"{label(self._machine)}: no response for {silent:.0f} s; treating the machine as dead")
         return None
 
     async def _leave(self) -> None:
-        """Let it leave etcd within its reset, in which Talos ends the API server first: without etcd that only errs.
+        """Leave etcd with a graceful reset, in which Talos stops the API server first so that it serves no errors.
 
-        A member that does not work cannot leave, so the others remove it.
+        An unhealthy member cannot leave by itself, so another member removes it.
         """
-        async with self._restored():
-            if await self._came_back():
-                await self._until_it_works_again()
-        if await self._seat.works():
+        async with self._uncordon_on_error():
+            if await self._was_reset_aborted():
+                await self._wait_for_etcd_recovery()
+        if await self._etcd_member.works():
             return await self._reset(leaves=True)
-        async with self._restored():
-            await self._empty(leaves=True)
-            await self._seat.until_it_may_leave()
-            await self._seat.be_removed()
+        async with self._uncordon_on_error():
+            await self._drain(leaves=True)
+            await self._etcd_member.until_it_may_leave()
+            await self._etcd_member.be_removed()
         return None
 
-    async def _came_back(self) -> bool:
-        """Tell whether it came back from its reset as it was: what etcd could not do then it may do now.
+    async def _was_reset_aborted(self) -> bool:
+        """Return whether the machine aborted its reset and rebooted. A retry may succeed if etcd was only busy.
 
-        Raises Refused where nobody knows why, and where asking again has not helped.
+        Raises Refused for a worker, where the cause is unknown, and for a control plane after the last retry.
         """
         boot = await (await self._fleet.client(self._machine)).boot_id()
-        if not self._reset_under or boot == self._reset_under:
+        if not self._reset_boot_id or boot == self._reset_boot_id:
             return False
-        said = f"{label(self._machine)}: came back from its reset with its configuration"
+        problem = f"{label(self._machine)}: the reset failed, and the node rebooted with its machine config"
         if not self._membership.is_control_plane or self._resets == _RESETS:
             raise Refused(
-                f"{said}; `talosctl -n {self._machine.address} dmesg` and its console may say why; `up` again tries"
-                " again"
+                f"{problem}; see `talosctl -n {self._machine.address} dmesg` and its console, then run `up` again"
             )
-        self._patience.report(f"{said}; it is asked again")
-        self._reset_under = ""
+        self._patience.report(f"{problem}; retrying")
+        self._reset_boot_id = ""
         return True
 
-    async def _until_it_works_again(self) -> None:
-        """Let it be a member as before, or none: etcd may have let it go after it had said no."""
+    async def _wait_for_etcd_recovery(self) -> None:
+        """Wait until the member is healthy again, or gone: etcd may have removed it despite returning an error."""
 
-        async def look() -> Unmet | None:
-            if await self._seat.works() or await self._seat.taken() is False:
+        async def probe() -> Unmet | None:
+            if await self._etcd_member.works() or await self._etcd_member.taken() is False:
                 return None
-            return Unmet("it does not", "`talosctl logs etcd` there says why", "its etcd to work again")
+            return Unmet("the member is unhealthy", "see `talosctl logs etcd` on the node", "etcd to recover")
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
     async def _reset(self, *, leaves: bool = False) -> None:
-        async with contextlib.AsyncExitStack() as held:
-            async with self._restored():
-                await self._came_back()
+        async with contextlib.AsyncExitStack() as stack:
+            async with self._uncordon_on_error():
+                await self._was_reset_aborted()
                 client = await self._fleet.client(self._machine)
                 boot = await client.boot_id()
                 labels = await labels_to_wipe(client, self._membership.labels)
-                await self._empty(leaves=leaves)
+                await self._drain(leaves=leaves)
                 if leaves:
-                    await held.enter_async_context(spare_vote(self._machine, self._credentials, self._patience))
-                    await self._seat.until_it_may_leave()
-                    await self._seat.forfeit_leadership()
+                    await stack.enter_async_context(spare_vote(self._machine, self._credentials, self._patience))
+                    await self._etcd_member.until_it_may_leave()
+                    await self._etcd_member.forfeit_leadership()
                     self._reset_wait = self._node.allow_for_talos_drain(self._patience)
-                self._reset_under = boot
+                self._reset_boot_id = boot
                 self._resets += 1
                 await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
-            await self._until("it to begin its reset", lambda state, now: state is not State.RUNS or now != boot)
+            await self._wait_for("the reset to start", lambda state, now: state is not State.RUNS or now != boot)
 
     async def _wait(self) -> None:
-        await self._until("its reset to end", lambda state, _: state is not State.GOES_DOWN)
+        await self._wait_for("the reset to finish", lambda state, _: state is not State.GOES_DOWN)
 
-    async def _until(self, what: str, over: Callable[[State | Unmet, str], bool]) -> None:
-        async def look() -> Unmet | None:
+    async def _wait_for(self, what: str, is_done: Callable[[State | Unmet, str], bool]) -> None:
+        async def probe() -> Unmet | None:
             state = await self._state()
             boot = await (await self._fleet.client(self._machine)).boot_id() if state is State.RUNS else ""
-            if over(state, boot):
+            if is_done(state, boot):
                 return None
-            said = state.value if isinstance(state, State) else state.seen
-            return Unmet(f"it {said}", "look at its console; if it hangs, cut its power", what)
+            description = state.value if isinstance(state, State) else state.seen
+            return Unmet(description, "check the node's console, and power-cycle it if it hangs", what)
 
-        await until_met(self._machine, look, self._reset_wait)
+        await until_met(self._machine, probe, self._reset_wait)
 
-    def _restored(self) -> AbstractAsyncContextManager[None]:
+    def _uncordon_on_error(self) -> AbstractAsyncContextManager[None]:
         return contextlib.nullcontext() if self._alone else self._node.restored()
 
-    async def _empty(self, *, leaves: bool) -> None:
-        """Move the pods away, unless there is no cluster to move them to; etcd has to spare one that ``leaves`` it."""
+    async def _drain(self, *, leaves: bool) -> None:
+        """Drain the Node, unless no cluster remains. If it ``leaves`` etcd, check quorum first."""
         if leaves:
-            await self._seat.until_it_may_leave()
+            await self._etcd_member.until_it_may_leave()
         if not self._alone and await self._node.read() is not None:
             await self._node.empty()
 
 
-def _went_away(error: KubernetesError | TalosError) -> bool:
-    """Tell a call that was cut off from one that was refused. It may have been heard: what is seen next decides."""
+def _was_interrupted(error: KubernetesError | TalosError) -> bool:
+    """Return whether a call was interrupted rather than rejected. It may have succeeded, so observe again."""
     if isinstance(error, TalosError):
         return error.code in CUT_OFF
-    return (error.status or _BROKEN) >= _BROKEN
+    return (error.status or _SERVER_ERROR) >= _SERVER_ERROR

@@ -1,4 +1,4 @@
-"""The membership of a machine in its cluster, as a resource: its properties, and what it means that they differ."""
+"""Inputs of the Membership resource, whose deletion removes a node, and the changes that replace it."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -9,17 +9,17 @@ from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 REMOVED = "removed"
-"""A control plane that runs, and is no member of etcd any more."""
+"""The ``etcd`` output of a running control plane that is no longer an etcd member."""
 KUBEADM = "kubeadm"
-"""The stage of a node whose address belongs to the kubeadm machine that it is to replace."""
+"""The ``stage`` output of a node whose address belongs to the kubeadm machine that it is to replace."""
 
 
 @dataclass(frozen=True)
 class Membership(Task):
-    """A machine, and how its membership ends.
+    """A node and the settings for its removal.
 
-    ``labels`` are the system partitions that are wiped, the whole system disk without any; ``reboot``: it comes back,
-    otherwise it is switched off.
+    ``labels`` are the system partitions to wipe; without any, the whole system disk is wiped. With ``reboot`` the
+    machine reboots after the reset, and otherwise it powers off.
     """
 
     labels: tuple[str, ...]
@@ -27,24 +27,24 @@ class Membership(Task):
 
     @classmethod
     def of(cls, inputs: Mapping[str, Any]) -> "Membership":
-        """Take checked inputs."""
+        """Build it from validated inputs."""
         return cls(**task(inputs), labels=tuple(inputs["systemLabelsToWipe"]), reboot=bool(inputs["reboot"]))
 
 
-_KINDS: Kinds = {**TASK, "systemLabelsToWipe": list, "reboot": bool}
+_TYPES: Kinds = {**TASK, "systemLabelsToWipe": list, "reboot": bool}
 _IDENTITY = ("address", "machineType")
-"""What makes it another machine; all else are settings of its end."""
+"""The properties that identify the machine. All others only configure its removal."""
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong with inputs: property and reason. What is not known yet is right."""
-    yield from mistakes(inputs, _KINDS, "membership")
+    """Yield the property and the reason for each invalid input. Unknown values pass."""
+    yield from mistakes(inputs, _TYPES, "Membership")
     labels = inputs.get("systemLabelsToWipe")
     if isinstance(labels, list) and labels and "STATE" not in labels:
-        yield "systemLabelsToWipe", "has no STATE: the machine would come back with its configuration, and join again"
+        yield "systemLabelsToWipe", "must include STATE, or the machine would keep its config and join again"
 
 
 def ended(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return why what is on record is no membership any more: seen by a refresh, or another machine is wanted."""
-    seen = [name for name in ("stage", "etcd") if state.get(name)]
-    return [*seen, *(name for name in _IDENTITY if inputs.get(name) not in (state.get(name), UNKNOWN))]
+    """Return the properties that force a replacement: a refresh found the membership ended, or the machine changed."""
+    refreshed = [name for name in ("stage", "etcd") if state.get(name)]
+    return [*refreshed, *(name for name in _IDENTITY if inputs.get(name) not in (state.get(name), UNKNOWN))]

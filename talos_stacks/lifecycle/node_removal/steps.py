@@ -1,53 +1,53 @@
-"""What is to be done next to a machine whose membership ends, from what is seen: a table, nothing is asked."""
+"""Pick the next step in the removal of a node from its observed state. Makes no calls."""
 
 from dataclasses import dataclass
 from enum import Enum
 
 
 class Step(Enum):
-    """The next step; the values are for messages."""
+    """A step of the removal. The values appear in messages."""
 
-    LEAVE = "move its pods away, and reset it in a way that leaves etcd first"
-    RESET = "move its pods away and reset it"
-    WAIT = "wait for its reset"
-    REMOVE = "remove it from etcd"
-    """The others do that: it cannot any more."""
-    DELETE_NODE = "delete its Node"
+    LEAVE = "drain, leave etcd and reset"
+    RESET = "drain and reset"
+    WAIT = "wait for the reset"
+    REMOVE = "remove from etcd"
+    """Another member does this, because the machine no longer can."""
+    DELETE_NODE = "delete the Node"
     NOTHING = "nothing"
 
 
 class State(Enum):
-    """What a machine does."""
+    """The state of the machine. The values appear in messages."""
 
-    RUNS = "runs"
-    """With a configuration of this cluster."""
-    GOES_DOWN = "goes down"
-    WAITS = "is in maintenance mode"
-    """Whatever it was is gone."""
-    IS_SILENT = "does not answer"
-    """And Kubernetes has not heard of it either, or it was reset."""
+    RUNS = "running"
+    """It has this cluster's machine config."""
+    GOES_DOWN = "shutting down"
+    WAITS = "in maintenance mode"
+    """Its machine config is gone."""
+    IS_SILENT = "unreachable"
+    """Its Node is not ready either, or it was reset."""
 
 
 @dataclass(frozen=True)
 class Seen:
-    """A machine, whether it is ``member`` of etcd (a learner too), and whether it has a ``node`` in Kubernetes."""
+    """The machine's state, whether it is an etcd ``member`` (voter or learner), and whether it has a ``node``."""
 
     state: State
     member: bool
     node: bool
 
 
-def next_step(seen: Seen) -> Step:
-    """Derive the step.
+def next_step(observed: Seen) -> Step:
+    """Return the next step.
 
-    A machine that runs leaves etcd before its data is wiped: nobody can take its vote from it afterwards but a majority
-    of the others. Its Node goes last, because until then its pods are found by it.
+    A running machine leaves etcd before it is wiped, because afterwards only a quorum of the others could remove it.
+    Its Node is deleted last, because the drain needs it to find the pods.
     """
-    match seen.state:
+    match observed.state:
         case State.GOES_DOWN:
             return Step.WAIT
         case State.RUNS:
-            return Step.LEAVE if seen.member else Step.RESET
-    if seen.member:
+            return Step.LEAVE if observed.member else Step.RESET
+    if observed.member:
         return Step.REMOVE
-    return Step.DELETE_NODE if seen.node else Step.NOTHING
+    return Step.DELETE_NODE if observed.node else Step.NOTHING

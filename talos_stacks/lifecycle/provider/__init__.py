@@ -1,1 +1,5 @@
-"""Provider."""
+"""The ``talos-lifecycle`` Pulumi provider, which exposes the lifecycle operations as resources.
+
+``process`` runs the plugin process and ``server`` adapts the SDK's gRPC servicer. ``plugin`` dispatches each request to
+a class in ``resources``. ``refresh`` reads the live state for ``pulumi refresh``.
+"""

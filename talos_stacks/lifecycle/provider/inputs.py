@@ -1,4 +1,4 @@
-"""What the inputs of each resource are checked for."""
+"""Input validation that all resources share."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -6,16 +6,16 @@ from typing import Any
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 Kinds = Mapping[str, type | tuple[type, ...]]
-"""The type of each property."""
+"""The allowed types of each property."""
 
 
 def mistakes(inputs: Mapping[str, Any], kinds: Kinds, resource: str) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong with inputs: property and reason. What is not known yet is right."""
+    """Yield the property and the reason for each unknown, missing or mistyped input. Unknown values pass."""
     for name in inputs.keys() - kinds.keys():
-        yield name, f"is no property of a {resource}"
+        yield name, f"is not a property of {resource}"
     for name, kind in kinds.items():
         value = inputs.get(name)
         if value is not UNKNOWN and not isinstance(value, kind):
             yield name, "is missing" if value is None else "has the wrong type"
     if "machineType" in kinds and inputs.get("machineType") not in ("controlplane", "worker", UNKNOWN):
-        yield "machineType", "is neither controlplane nor worker"
+        yield "machineType", "must be controlplane or worker"

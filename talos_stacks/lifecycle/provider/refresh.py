@@ -1,4 +1,4 @@
-"""What a refresh sees of each resource. Nothing is changed to see it, and what does not answer keeps its record."""
+"""Read the live state of each resource for a refresh. Nothing is changed, and unreachable nodes keep their state."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -21,12 +21,12 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, Machine
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
 
-_LOOK = Patience(timeout=10)
-_AT_ONCE = 50
+_QUICK_PROBE = Patience(timeout=10)
+_MAX_CONCURRENT = 50
 
 
-async def release(machine: Machine, credentials: Credentials, *, patience: Patience = _LOOK) -> dict[str, str]:
-    """Return version and schematic, or that it waits for a configuration; nothing where it does not say."""
+async def release(machine: Machine, credentials: Credentials, *, patience: Patience = _QUICK_PROBE) -> dict[str, str]:
+    """Return a node's version and schematic, or its maintenance stage; nothing if it is unreachable."""
     async with patience.fleet(credentials) as fleet:
         try:
             client = await fleet.client(machine)
@@ -35,66 +35,74 @@ async def release(machine: Machine, credentials: Credentials, *, patience: Patie
             return {"stage": MAINTENANCE} if await in_maintenance(fleet, machine) else {}
 
 
-async def membership(of: Membership, credentials: Credentials, *, patience: Patience = _LOOK) -> dict[str, str] | None:
-    """Return in which way a membership ended; nothing where it did not, None where that is not known."""
+async def membership(
+    spec: Membership, credentials: Credentials, *, patience: Patience = _QUICK_PROBE
+) -> dict[str, str] | None:
+    """Return the outputs that show how a membership has ended: none if it is intact, and None if that is unknown."""
     async with patience.fleet(credentials) as fleet:
         try:
-            status = await (await fleet.client(of.machine)).machine_status()
+            status = await (await fleet.client(spec.machine)).machine_status()
         except TalosError:
-            if await in_maintenance(fleet, of.machine):
+            if await in_maintenance(fleet, spec.machine):
                 return {"stage": MAINTENANCE}
-            return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(of, fleet, patience) else None
-        if not of.is_control_plane or status.stage is not Stage.RUNNING:
+            return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(spec, fleet, patience) else None
+        if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
-        taken = await EtcdSeat(of, fleet, patience).taken()
-        return None if taken is None else {} if taken else {"etcd": REMOVED}
+        is_member = await EtcdSeat(spec, fleet, patience).is_member()
+        return None if is_member is None else {} if is_member else {"etcd": REMOVED}
 
 
-async def _is_foreign(of: Membership, fleet: Fleet, patience: Patience) -> bool:
+async def _is_foreign(spec: Membership, fleet: Fleet, patience: Patience) -> bool:
     try:
-        node = await MachineNode(of, fleet, patience).read()
+        node = await MachineNode(spec, fleet, patience).read()
     except (NotReady, KubernetesError):
         return False
     return node is not None and node.is_foreign
 
 
 async def kubernetes(
-    nodes: Sequence[Mapping[str, Any]], of: Kubernetes, credentials: Credentials, seen: Sequence[Mapping[str, Any]] = ()
+    nodes: Sequence[Mapping[str, Any]],
+    spec: Kubernetes,
+    credentials: Credentials,
+    seen: Sequence[Mapping[str, Any]] = (),
 ) -> list[dict[str, Any]]:
-    """Return the nodes with the images that their machines are configured with, or were last ``seen`` with."""
-    last = {each["node"]: each["images"] for each in seen}
-    slots = asyncio.Semaphore(_AT_ONCE)
+    """Return ``nodes`` with their configured images. An unreachable node keeps those in ``seen``, from the state."""
+    last = {entry["node"]: entry["images"] for entry in seen}
+    slots = asyncio.Semaphore(_MAX_CONCURRENT)
 
-    async def one(node: Mapping[str, Any], member: Member) -> dict[str, Any]:
+    async def read_node(node: Mapping[str, Any], member: Member) -> dict[str, Any]:
         async with slots:
             return {**node, "images": await _images(fleet, member) or last.get(node["node"], member.images)}
 
-    async with _LOOK.fleet(credentials) as fleet:
-        return list(await asyncio.gather(*map(one, nodes, of.members)))
+    async with _QUICK_PROBE.fleet(credentials) as fleet:
+        return list(await asyncio.gather(*map(read_node, nodes, spec.members)))
 
 
 async def _images(fleet: Fleet, member: Member) -> Mapping[str, str]:
     try:
-        found = images(await (await fleet.client(member.machine)).machine_configuration())
+        configured = images(await (await fleet.client(member.machine)).machine_configuration())
     except TalosError:
         return {}
-    return {name: found.get(name, "") for name in member.images}
+    return {name: configured.get(name, "") for name in member.images}
 
 
-async def manifests(of: Manifests, credentials: Credentials) -> dict[str, Any]:
-    """Return ``drift``, by object or machine; nothing at all where that cannot be seen."""
-    planes = of.control_planes
+async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]:
+    """Return the ``drift`` output, by object or node; nothing if the cluster cannot be read."""
+    control_planes = spec.control_planes
     try:
-        async with _LOOK.fleet(credentials) as fleet:
-            found = await listing(of, fleet, _LOOK)
-            drift = dict.fromkeys(found.staged, STAGED)
-            if found.manifests:
-                api = await ready_api(fleet, planes, planes[-1], _LOOK)
-                applying = Applying(api, inventoried=found.prunes, dry_run=True)
-                wanted = await applying.wanted(found.manifests)
+        async with _QUICK_PROBE.fleet(credentials) as fleet:
+            desired = await listing(spec, fleet, _QUICK_PROBE)
+            drift = dict.fromkeys(desired.staged, STAGED)
+            if desired.manifests:
+                api = await ready_api(fleet, control_planes, control_planes[-1], _QUICK_PROBE)
+                applying = Applying(api, inventoried=desired.prunes, dry_run=True)
+                wanted = await applying.wanted(desired.manifests)
                 outcome = await applying.run(wanted)
-                drift |= {str(each): how for each, how in (outcome.changed | outcome.refused).items()}
-                if found.prunes:
+                drift |= {
+                    str(reference): description
+                    for reference, description in (outcome.changed | outcome.refused).items()
+                }
+                if desired.prunes:
                     drift |= dict.fromkeys(map(str, await Pruning(api, applying.objects, wanted).look()), UNLISTED)
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return {}

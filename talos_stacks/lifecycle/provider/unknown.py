@@ -1,4 +1,4 @@
-"""What a preview does not know yet."""
+"""The marker for unknown values, in a module that does not import the Pulumi SDK."""
 
 UNKNOWN = object()
-"""Stands for the value of a property that a preview does not know yet."""
+"""The value of a property that is not known yet during a preview."""

@@ -1,4 +1,4 @@
-"""Between the SDK's property values and plain Python."""
+"""Convert between the SDK's property values and plain Python values."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -11,14 +11,14 @@ Properties = Mapping[str, PropertyValue]
 
 
 def plain(properties: Properties) -> dict[str, Any]:
-    """Return the values alone, whole numbers as int."""
+    """Return the properties as plain values, with whole numbers as int."""
     return {name: _plain(value) for name, value in properties.items()}
 
 
 def changed(properties: Properties, changes: Mapping[str, Any]) -> dict[str, PropertyValue]:
-    """Return the properties with what is plain in ``changes``; None takes one away."""
-    kept = {name: value for name, value in properties.items() if name not in changes}
-    return kept | {name: _property(value) for name, value in changes.items() if value is not None}
+    """Return the properties with the plain values in ``changes`` applied. None removes a property."""
+    unchanged = {name: value for name, value in properties.items() if name not in changes}
+    return unchanged | {name: _property(value) for name, value in changes.items() if value is not None}
 
 
 def _plain(value: PropertyValue) -> Any:

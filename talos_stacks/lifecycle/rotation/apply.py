@@ -1,4 +1,4 @@
-"""Giving machines changed configurations while the CA that they accept clients of may be any that the cluster had."""
+"""Change machine configs during a rotation, when a node may trust any of the CAs that the cluster has had."""
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
@@ -19,108 +19,108 @@ from talos_stacks.machinery.identity import identity
 from talos_stacks.machinery.secrets import KeyPair
 
 LIFETIME = timedelta(hours=24)
-"""Of the client certificates that are made for a rotation alone."""
-_SILENCE = 30.0
-"""Seconds after which a machine that leaves the cluster is not waited for."""
+"""The lifetime of the client certificates that are issued only for a rotation."""
+_SKIP_AFTER = 30.0
+"""Seconds after which an unreachable node is skipped, if it is being removed from the cluster."""
 Change: TypeAlias = Callable[[str], str]
-"""Returns a configuration as it shall be, the same text where it is; raises Refused."""
+"""Returns the changed machine config, or the same text if no change is needed. Raises Refused."""
 
 
 class Reconfiguring:
-    """Owns connections with a client certificate of every CA that a machine may accept."""
+    """Changes machine configs, with one client pool for each Talos CA that a node may trust."""
 
     def __init__(self, authorities: Pairs, leaving: Collection[str], patience: Patience) -> None:
-        """Connect to nothing yet; ``leaving`` are the names of machines that leave the cluster."""
+        """``leaving`` has the names of the nodes that are being removed from the cluster."""
         self._authorities = authorities
         self._leaving = leaving
         self._patience = patience
-        self._fleets: list[Fleet] = []
-        self._left_out: set[str] = set()
+        self._pools: list[Fleet] = []
+        self._skipped: set[str] = set()
 
     async def connect(self, stack: AsyncExitStack) -> None:
-        """Open nothing yet: each machine is connected to when it is asked."""
-        everyone = "\n".join(pair.crt for pair in self._authorities)
+        """Create the client pools, newest CA first. They connect on first use."""
+        all_cas = "\n".join(pair.crt for pair in self._authorities)
         for pair in reversed(self._authorities):
-            fleet = self._patience.fleet(credentials(pair, everyone))
-            self._fleets.append(await stack.enter_async_context(fleet))
+            fleet = self._patience.fleet(credentials(pair, all_cas))
+            self._pools.append(await stack.enter_async_context(fleet))
 
     @property
     def newest(self) -> Fleet:
-        """The machines, asked with the newest CA's client: for when all accept it."""
-        return self._fleets[0]
+        """The pool for the newest CA. Use it only once all nodes trust that CA."""
+        return self._pools[0]
 
     @cached_property
     def newest_credentials(self) -> Credentials:
-        """An os:admin that the newest CA signs, and that trusts this CA alone."""
+        """os:admin credentials that are signed by the newest CA and trust only that CA."""
         return credentials(self._authorities[-1], self._authorities[-1].crt)
 
     async def leave_out_absent(self, machines: Sequence[Machine]) -> None:
-        """Find the machines that ``running`` leaves out, without changing any."""
+        """Detect the nodes that ``running`` skips, without changing any."""
         for machine in self.running(machines):
             await self.give(machine, lambda text: text, "")
 
     def running(self, machines: Sequence[Machine]) -> list[Machine]:
-        """Return those that were not left out: they wait for their first configuration, or leave and are silent."""
-        return [machine for machine in machines if machine.name not in self._left_out]
+        """Return the nodes that are not skipped for being in maintenance mode, or unreachable while being removed."""
+        return [machine for machine in machines if machine.name not in self._skipped]
 
-    async def give(self, machine: Machine, change: Change, said: str) -> bool:
-        """Change the configuration of a machine until that is read back; return whether there was anything to do.
+    async def give(self, machine: Machine, change: Change, message: str) -> bool:
+        """Apply a change until it is read back, and return whether the config had to change.
 
-        ``said`` is reported then. Raises NotReady, TalosError and Refused.
+        If it had to, ``message`` is reported. Raises NotReady, TalosError and Refused.
         """
-        clock, changes = asyncio.get_running_loop().time, False
-        began = clock()
+        clock, has_changed = asyncio.get_running_loop().time, False
+        start = clock()
 
-        async def look() -> Unmet | None:
-            nonlocal changes
+        async def probe() -> Unmet | None:
+            nonlocal has_changed
             try:
                 if not await self._apply(machine, change):
                     return None
-                changes = True
+                has_changed = True
                 if not await self._apply(machine, change):
                     return None
             except TalosError as error:
-                if self._is_gone(machine, error, clock() - began) or await in_maintenance(self.newest, machine):
-                    self._left_out.add(machine.name)
+                if self._should_skip(machine, error, clock() - start) or await in_maintenance(self.newest, machine):
+                    self._skipped.add(machine.name)
                     return None
                 if error.code not in {*CUT_OFF, Code.UNAUTHENTICATED, Code.FAILED_PRECONDITION}:
                     raise
-                return Unmet(error.message, error.cure, "it to take its configuration")
+                return Unmet(error.message, error.cure, "the machine config to be applied")
             except Refused as error:
                 raise Refused(f"{label(machine)}: {error}") from None
-            return Unmet("it was told, and not yet asked again", "", "it to take its configuration")
+            return Unmet("applied, but not read back yet", "", "the machine config to be applied")
 
-        await until_met(machine, look, self._patience)
-        if changes:
-            self._patience.report(f"{label(machine)}: {said}")
-        return changes
+        await until_met(machine, probe, self._patience)
+        if has_changed:
+            self._patience.report(f"{label(machine)}: {message}")
+        return has_changed
 
     async def _apply(self, machine: Machine, change: Change) -> bool:
-        """Give a machine what it shall have; return whether it did not have it."""
+        """Apply the change if the node needs it, and return whether it did."""
         client = await self._client(machine)
-        found = await client.machine_configurations()
-        text = found["v1alpha1"]
-        wanted = change(text)
-        if wanted == text:
+        configs = await client.machine_configurations()
+        text = configs["v1alpha1"]
+        changed = change(text)
+        if changed == text:
             return False
-        if found.get("persistent", text) != text:
-            raise Refused("it keeps another configuration for its next boot; reboot it, then go on")
-        await client.apply(wanted, mode=ApplyMode.NO_REBOOT)
+        if configs.get("persistent", text) != text:
+            raise Refused("a machine config is staged for the next reboot; reboot the node, then run `up` again")
+        await client.apply(changed, mode=ApplyMode.NO_REBOOT)
         return True
 
-    def _is_gone(self, machine: Machine, error: TalosError, silent: float) -> bool:
-        longest = min(_SILENCE, self._patience.timeout / 4)
+    def _should_skip(self, machine: Machine, error: TalosError, silent: float) -> bool:
+        longest = min(_SKIP_AFTER, self._patience.timeout / 4)
         if machine.name not in self._leaving or error.code not in CUT_OFF or silent < longest:
             return False
         self._patience.report(
-            f"{label(machine)}: has not answered for {silent:.0f} s, and leaves the cluster: it is left out"
+            f"{label(machine)}: skipped, because it is being removed and has not responded for {silent:.0f} s"
         )
         return True
 
     async def _client(self, machine: Machine) -> Client:
-        """Return a client with whichever certificate the machine takes; raises TalosError where it takes none."""
+        """Return a client with a certificate that the node accepts. Raises TalosError if it accepts none."""
         problem: TalosError | None = None
-        for fleet in self._fleets:
+        for fleet in self._pools:
             client = await fleet.client(machine)
             try:
                 await client.version()
@@ -132,6 +132,6 @@ class Reconfiguring:
 
 
 def credentials(authority: KeyPair, trusted: str) -> Credentials:
-    """Return an os:admin that a CA signs for a rotation; ``trusted`` are the CAs of the machines, as PEM."""
+    """Issue short-lived os:admin credentials from a CA. ``trusted`` has the PEM CAs to verify nodes with."""
     client = identity(authority, "os:admin", LIFETIME).pair
     return Credentials(trusted.encode(), client.crt.encode(), client.key.encode())

@@ -1,4 +1,4 @@
-"""Rotate the CAs and the bootstrap token of a running cluster: each step on all machines, behind health gates."""
+"""Rotate the CAs and the bootstrap token of a running cluster, one step at a time and behind health gates."""
 
 import ssl
 from collections.abc import Collection, Sequence
@@ -26,73 +26,73 @@ from talos_stacks.machinery.secrets import KeyPair
 async def rotate(
     authorities: Authorities,
     tokens: Sequence[str],
-    planes: Sequence[Machine],
+    control_planes: Sequence[Machine],
     workers: Sequence[Machine],
     timeout: float,
     report: Report,
     *,
     leaving: Collection[str] = (),
 ) -> None:
-    """Bring all machines to the newest CAs and bootstrap token, from wherever an earlier run left them. Raises Refused.
+    """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises Refused.
 
-    ``tokens`` are all that the cluster had, the new one last. A machine that waits for its first configuration is left
-    out: that has the new secrets. So is one of those that are ``leaving`` the cluster, by name, if it does not answer.
+    ``tokens`` has every token that the cluster has had, the new one last. Nodes in maintenance mode are skipped, because
+    their first config has the new secrets. Nodes named in ``leaving`` are skipped if they are unreachable.
     """
     patience = Patience(timeout=timeout, report=report)
     try:
         async with AsyncExitStack() as stack:
             machines = Reconfiguring(authorities.talos, leaving, patience)
             await machines.connect(stack)
-            rotating = _Rotating(authorities, planes, workers, machines, patience)
+            rotation = _CaRotation(authorities, control_planes, workers, machines, patience)
             if len(authorities.talos) > 1:
-                await rotating.rotate_talos_ca()
+                await rotation.rotate_talos_ca()
             if len(authorities.kubernetes) > 1:
-                await rotating.rotate_kubernetes_ca()
+                await rotation.rotate_kubernetes_ca()
             if len(tokens) > 1:
-                await rotate_token(tokens, planes, workers, machines, patience)
+                await rotate_token(tokens, control_planes, workers, machines, patience)
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         raise Refused(str(error)) from None
 
 
-class _Rotating:
-    """Owns the way of the CAs."""
+class _CaRotation:
+    """The rotation of a cluster's CAs."""
 
     def __init__(
         self,
         authorities: Authorities,
-        planes: Sequence[Machine],
+        control_planes: Sequence[Machine],
         workers: Sequence[Machine],
         machines: Reconfiguring,
         patience: Patience,
     ) -> None:
         self._authorities = authorities
-        self._planes = planes
+        self._control_planes = control_planes
         self._workers = workers
         self._machines = machines
         self._patience = patience
 
     async def rotate_talos_ca(self) -> None:
-        """Take the three steps; after each, every machine must accept clients of the new CA."""
+        """Run the three steps. After each, every node must accept clients of the new CA."""
         pairs = self._authorities.talos
         for step in Step:
             for machine in self._running():
                 await self._machines.give(machine, *_change(step, Place.TALOS, pairs))
             trusted = "\n".join(pair.crt for pair in pairs) if step is Step.ACCEPT else pairs[-1].crt
-            wanted = [(machine, [ANSWERS]) for machine in self._running()]
-            await wait(wanted, credentials(pairs[-1], trusted), patience=self._patience)
+            checks = [(machine, [ANSWERS]) for machine in self._running()]
+            await wait(checks, credentials(pairs[-1], trusted), patience=self._patience)
 
     async def rotate_kubernetes_ca(self) -> None:
-        """Take the three steps; workers drop the old CA before the control planes do.
+        """Run the three steps. Workers drop the old CA before the control planes do.
 
         A kubelet keeps its client certificate as long as its own machine accepts the CA that signed it. An API server
         that dropped the old CA first would reject every kubelet that has not dropped it yet.
         """
         pairs = self._authorities.kubernetes
-        restart = RollingRestart(self._planes, self._workers, self._machines, self._patience)
+        restart = RollingRestart(self._control_planes, self._workers, self._machines, self._patience)
         for step in (Step.ACCEPT, Step.ISSUE):
             await restart.change_all(*_change(step, Place.KUBERNETES, pairs))
         drop, context = _change(Step.DROP, Place.KUBERNETES, pairs), _administrator(pairs[-1]).context()
-        control_planes = self._machines.running(self._planes)
+        control_planes = self._machines.running(self._control_planes)
         for worker in self._machines.running(self._workers):
             await restart.change_worker(worker, *drop)
             for control_plane in control_planes[-1:]:
@@ -102,7 +102,7 @@ class _Rotating:
             await self._wait_for_heartbeat(machine, machine, context)
 
     def _running(self) -> list[Machine]:
-        return self._machines.running((*self._planes, *self._workers))
+        return self._machines.running((*self._control_planes, *self._workers))
 
     async def _wait_for_heartbeat(self, machine: Machine, control_plane: Machine, context: ssl.SSLContext) -> None:
         """Wait until the kubelet that runs now has renewed its Lease, read with a client certificate of the new CA."""
@@ -126,7 +126,7 @@ class _Rotating:
 
 
 def _change(step: Step, place: Place, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
-    """Return what a step does to a configuration, and the message for it."""
+    """Return a step's change to the machine config, and its progress message."""
     return partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
 
 

@@ -1,4 +1,4 @@
-"""New certificate authorities and bootstrap tokens, and the clients of the newest: made with Talos's machinery."""
+"""Generate new CAs and bootstrap tokens, and admin client certificates from the newest CAs."""
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
@@ -17,36 +17,33 @@ from talos_stacks.machinery.pki import (
 from talos_stacks.machinery.secrets import KeyPair
 
 Pairs = tuple[KeyPair, ...]
-"""Of one kind, the oldest first."""
+"""The CAs of one kind, oldest first."""
 
 
 @dataclass(frozen=True)
 class Authorities:
-    """``talos`` and ``kubernetes`` have the cluster's first CA first, and the one that is wanted last."""
+    """Every Talos CA and Kubernetes CA of a cluster, from the original one to the target one."""
 
     talos: Pairs
     kubernetes: Pairs
 
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> "Authorities":
-        """Take properties of the resource."""
+        """Build it from the resource's properties."""
         return cls(*(tuple(KeyPair(**pair) for pair in values[f"{kind}Pairs"]) for kind in AUTHORITIES))
 
 
 def made(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what is put on record: what is there stays, one new CA or token for each rotation more.
-
-    The clients are those of the newest CAs.
-    """
+    """Return the outputs: the existing secrets, one more for each new rotation, and a client of each newest CA."""
     now = datetime.now(UTC)
-    found = kept(state, inputs)
+    outputs = kept(state, inputs)
     for kind, make in (("talos", talos_authority), ("kubernetes", kubernetes_authority)):
-        pairs = found[f"{kind}Pairs"]
+        pairs = outputs[f"{kind}Pairs"]
         new = [asdict(make(now)) for _ in range(len(pairs), inputs[kind] + 1)]
         if new:
-            found |= {f"{kind}Pairs": [*pairs, *new], f"{kind}Client": asdict(_client(kind, KeyPair(**new[-1])))}
-    found["tokens"] = [*found["tokens"], *(new_token() for _ in range(len(found["tokens"]), inputs[TOKEN] + 1))]
-    return found
+            outputs |= {f"{kind}Pairs": [*pairs, *new], f"{kind}Client": asdict(_client(kind, KeyPair(**new[-1])))}
+    outputs["tokens"] = [*outputs["tokens"], *(new_token() for _ in range(len(outputs["tokens"]), inputs[TOKEN] + 1))]
+    return outputs
 
 
 def _client(kind: str, authority: KeyPair) -> KeyPair:

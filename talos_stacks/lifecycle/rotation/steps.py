@@ -1,6 +1,6 @@
-"""The steps in which a machine's configuration gets another CA, each from what the configuration has; and its token.
+"""Edit a machine config for one step of a CA rotation, or for a new bootstrap token. Makes no calls.
 
-A machine first accepts the new CA beside its own, then has the new one and accepts the old, then has the new one alone.
+Each edit starts from what the config already has, so repeating a step changes nothing.
 """
 
 import base64
@@ -21,15 +21,15 @@ _DOCUMENT = "KubeAPIServerCAConfig"
 
 
 class Step(Enum):
-    """One step for all machines; the values are for messages."""
+    """A step of a CA rotation. The values are progress messages."""
 
-    ACCEPT = "accepts the new {} CA beside the old one"
-    ISSUE = "has the new {} CA, and still accepts the old one"
-    DROP = "has the new {} CA alone"
+    ACCEPT = "trusts the new {} CA in addition to the old one"
+    ISSUE = "uses the new {} CA and still trusts the old one"
+    DROP = "trusts only the new {} CA"
 
 
 class Place(Enum):
-    """Which CA: the part of the configuration that has it."""
+    """Which CA to rotate. The value is its section in the machine config."""
 
     TALOS = "machine"
     KUBERNETES = "cluster"
@@ -37,61 +37,56 @@ class Place(Enum):
 
 @dataclass(frozen=True)
 class Trust:
-    """What a configuration has: its own CA, and those that it accepts beside it, as PEM."""
+    """A machine config's issuing CA and the additional CAs that it accepts, as PEM."""
 
     ca: str
     accepted: tuple[str, ...]
 
 
-def trust_of(text: str, place: Place) -> Trust:
-    """Read a configuration; raises Refused for one without the part."""
-    return _form(documents_in(text), place).read()
-
-
 def after(step: Step, text: str, place: Place, pairs: Sequence[KeyPair]) -> str:
-    """Return a configuration as it is after a step, the same text where the step was done.
+    """Return the machine config after a step, or the same text if the step is already done.
 
-    ``pairs`` are all CAs that the cluster had, the new one last. Raises Refused for a machine with another one.
+    ``pairs`` has every CA that the cluster has had, the new one last. Raises Refused if the node has another CA.
     """
     documents = documents_in(text)
-    form = _form(documents, place)
-    found, new = form.read(), pairs[-1]
-    if found.ca not in [_trimmed(pair.crt) for pair in pairs]:
+    settings = _ca_settings(documents, place)
+    current, new = settings.read(), pairs[-1]
+    if current.ca not in [_trimmed(pair.crt) for pair in pairs]:
         raise Refused(
-            f"its {place.name.title()} CA is none that this stack ever had; see that it belongs to the cluster"
+            f"its {place.name.title()} CA never belonged to this stack; check that the node is part of this cluster"
         )
-    ca, accepted = _STEPS[step](found, _trimmed(new.crt), {_trimmed(pair.crt) for pair in pairs[:-1]})
-    wanted = Trust(ca, tuple(dict.fromkeys(accepted)))
-    if wanted == found:
+    ca, accepted = _STEPS[step](current, _trimmed(new.crt), {_trimmed(pair.crt) for pair in pairs[:-1]})
+    target = Trust(ca, tuple(dict.fromkeys(accepted)))
+    if target == current:
         return text
-    form.write(wanted, new.key if ca != found.ca else None)
-    return _written(documents)
+    settings.write(target, new.key if ca != current.ca else None)
+    return _dump(documents)
 
 
 def with_token(token: str, text: str) -> str:
-    """Return a configuration with another bootstrap token, the same text where it has that."""
+    """Return the machine config with this bootstrap token, or the same text if it already has it."""
     documents = documents_in(text)
     cluster = entry(_main(documents), "cluster")
     if not isinstance(cluster, MappingNode):
-        raise Refused("its configuration has no cluster")
+        raise Refused("its machine config has no cluster section")
     if _value(cluster, "token") == token:
         return text
     _set(cluster, "token", ScalarNode(_TEXT, token))
-    return _written(documents)
+    return _dump(documents)
 
 
-def _accept(found: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
-    return found.ca, [*found.accepted] if found.ca == new else [*found.accepted, new]
+def _accept(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
+    return current.ca, [*current.accepted] if current.ca == new else [*current.accepted, new]
 
 
-def _issue(found: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
-    if found.ca == new:
-        return found.ca, [*found.accepted]
-    return new, [*(crt for crt in found.accepted if crt != new), found.ca]
+def _issue(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
+    if current.ca == new:
+        return current.ca, [*current.accepted]
+    return new, [*(crt for crt in current.accepted if crt != new), current.ca]
 
 
-def _drop(found: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
-    return found.ca, [crt for crt in found.accepted if crt not in old]
+def _drop(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
+    return current.ca, [crt for crt in current.accepted if crt not in old]
 
 
 _STEPS: dict[Step, Callable[[Trust, str, set[str]], tuple[str, list[str]]]] = {
@@ -101,37 +96,37 @@ _STEPS: dict[Step, Callable[[Trust, str, set[str]], tuple[str, list[str]]]] = {
 }
 
 
-def _form(documents: Sequence[MappingNode], place: Place) -> "_Fields | _Document":
-    """Return where a configuration has a CA: in the main document, or from contract 1.14 on in one of its own."""
+def _ca_settings(documents: Sequence[MappingNode], place: Place) -> "_Fields | _Document":
+    """Locate a CA's settings: in the v1alpha1 document, or from contract 1.14 on in a separate document."""
     is_worker = _value(entry(_main(documents), "machine"), "type") == "worker"
     own = next((document for document in documents if _value(document, "kind") == _DOCUMENT), None)
     if place is Place.KUBERNETES and own is not None:
         return _Document(own, is_worker)
     section = entry(_main(documents), place.value)
     if not isinstance(section, MappingNode):
-        raise Refused(f"its configuration has no {place.value}")
+        raise Refused(f"its machine config has no {place.value} section")
     return _Fields(section, is_worker)
 
 
 @dataclass(frozen=True)
 class _Fields:
-    """``machine`` or ``cluster``, with certificates in base64. A worker has no key."""
+    """The ``machine`` or ``cluster`` section, with base64 certificates. A worker has no CA key."""
 
     section: MappingNode
     is_worker: bool
 
     def read(self) -> Trust:
-        """Return what it has."""
+        """Return the configured CAs."""
         accepted = entry(self.section, "acceptedCAs")
         entries = accepted.value if isinstance(accepted, SequenceNode) else []
         return Trust(self._pem(entry(self.section, "ca")), tuple(map(self._pem, entries)))
 
-    def write(self, wanted: Trust, key: str | None) -> None:
-        """Change it; ``key`` is that of another own CA, None where that stays."""
+    def write(self, target: Trust, key: str | None) -> None:
+        """Set the CAs. ``key`` is the key of a new issuing CA, or None if that CA stays."""
         if key is not None:
             private = "" if self.is_worker else _encoded(key)
-            _set(self.section, "ca", _mapping({"crt": _encoded(wanted.ca), "key": private}))
-        _set(self.section, "acceptedCAs", _list([_mapping({"crt": _encoded(crt)}) for crt in wanted.accepted]))
+            _set(self.section, "ca", _mapping({"crt": _encoded(target.ca), "key": private}))
+        _set(self.section, "acceptedCAs", _list([_mapping({"crt": _encoded(crt)}) for crt in target.accepted]))
 
     @staticmethod
     def _pem(node: Node | None) -> str:
@@ -140,24 +135,24 @@ class _Fields:
 
 @dataclass(frozen=True)
 class _Document:
-    """A KubeAPIServerCAConfig, with certificates as text. A worker has its own CA as the first that it accepts."""
+    """A KubeAPIServerCAConfig, with PEM certificates. On a worker, the issuing CA is the first accepted one."""
 
     document: MappingNode
     is_worker: bool
 
     def read(self) -> Trust:
-        """Return what it has."""
+        """Return the configured CAs."""
         node = entry(self.document, "acceptedCAs")
-        accepted = tuple(_trimmed(each.value) for each in node.value) if isinstance(node, SequenceNode) else ()
+        accepted = tuple(_trimmed(item.value) for item in node.value) if isinstance(node, SequenceNode) else ()
         if self.is_worker:
             return Trust(accepted[0] if accepted else "", accepted[1:])
         return Trust(_trimmed(_value(entry(self.document, "issuingCA"), "cert")), accepted)
 
-    def write(self, wanted: Trust, key: str | None) -> None:
-        """Change it; ``key`` is that of another own CA, None where that stays."""
-        accepted = [*([wanted.ca] if self.is_worker else ()), *wanted.accepted]
+    def write(self, target: Trust, key: str | None) -> None:
+        """Set the CAs. ``key`` is the key of a new issuing CA, or None if that CA stays."""
+        accepted = [*([target.ca] if self.is_worker else ()), *target.accepted]
         if key is not None and not self.is_worker:
-            pair = {"cert": f"{wanted.ca}\n", "key": f"{_trimmed(key)}\n"}
+            pair = {"cert": f"{target.ca}\n", "key": f"{_trimmed(key)}\n"}
             _set(self.document, "issuingCA", _mapping(pair))
         _set(self.document, "acceptedCAs", _list([_text(f"{crt}\n") for crt in accepted]))
 
@@ -166,19 +161,19 @@ def _main(documents: Sequence[MappingNode]) -> MappingNode | None:
     return next((document for document in documents if not _value(document, "kind")), None)
 
 
-def _written(documents: Sequence[MappingNode]) -> str:
-    found: str = yaml.serialize_all(documents, Dumper=yaml.SafeDumper, width=float("inf"), allow_unicode=True)
-    return found
+def _dump(documents: Sequence[MappingNode]) -> str:
+    text: str = yaml.serialize_all(documents, Dumper=yaml.SafeDumper, width=float("inf"), allow_unicode=True)
+    return text
 
 
 def _value(node: Node | None, key: str) -> str:
-    found = entry(node, key)
-    return found.value if isinstance(found, ScalarNode) else ""
+    value = entry(node, key)
+    return value.value if isinstance(value, ScalarNode) else ""
 
 
 def _set(node: MappingNode, key: str, value: Node | None) -> None:
-    at = next((index for index, (name, _) in enumerate(node.value) if name.value == key), len(node.value))
-    node.value[at : at + 1] = [] if value is None else [(ScalarNode(_TEXT, key), value)]
+    position = next((index for index, (name, _) in enumerate(node.value) if name.value == key), len(node.value))
+    node.value[position : position + 1] = [] if value is None else [(ScalarNode(_TEXT, key), value)]
 
 
 def _mapping(entries: dict[str, str]) -> MappingNode:

@@ -1,4 +1,4 @@
-"""Another bootstrap token for a living cluster: its Secret, then what machines join with, then the old ones go."""
+"""Rotate the bootstrap token: create its Secret, update the machine configs, then delete the old Secrets."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
@@ -17,62 +17,61 @@ from talos_stacks.machinery.secrets import encoded
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"
 _TYPE = "bootstrap.kubernetes.io/token"
 _GROUP = "system:bootstrappers:nodes"
-"""Whom Talos's own manifests let join, and approve."""
+"""The group that Talos's built-in manifests allow to join, and whose certificate requests they approve."""
 
 
 async def rotate_token(
     tokens: Sequence[str],
-    planes: Sequence[Machine],
+    control_planes: Sequence[Machine],
     workers: Sequence[Machine],
     machines: Reconfiguring,
     patience: Patience,
 ) -> None:
-    """Bring the cluster to the last of all ``tokens`` that it had, wherever an earlier run left it.
+    """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and Refused.
 
-    Kubelets only need it to join, but Talos restarts the kubelet and all static pods of a machine for a new one.
-    Raises NotReady, TalosError and Refused.
+    Kubelets only need the token to join, but Talos restarts the kubelet and all static pods when it changes.
     """
     *old, new = tokens
 
-    async def ask(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
-        async def look() -> Unmet | None:
+    async def with_api(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
+        async def probe() -> Unmet | None:
             try:
-                api = await ready_api(machines.newest, there, there[-1], patience)
+                api = await ready_api(machines.newest, running, running[-1], patience)
                 await work(api)
             except KubernetesError as error:
-                said = str(error) if error.status is None else why(error)
-                return Unmet(said, "`talosctl health` says what is missing; `up` again goes on", waiting_for)
+                problem = str(error) if error.status is None else why(error)
+                return Unmet(problem, "see `talosctl health`, then run `up` again to resume", waiting_for)
             return None
 
-        if there := machines.running(planes):
-            await until_met(there[0], look, patience)
+        if running := machines.running(control_planes):
+            await until_met(running[0], probe, patience)
 
-    await ask("a Secret with the new bootstrap token", partial(_make, new))
-    restart = RollingRestart(planes, workers, machines, patience)
-    await restart.change_all(partial(with_token, new), "joins with the new bootstrap token from now on")
-    await ask("the old bootstrap tokens to go", partial(_delete, old))
+    await with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
+    restart = RollingRestart(control_planes, workers, machines, patience)
+    await restart.change_all(partial(with_token, new), "uses the new bootstrap token")
+    await with_api("the old bootstrap tokens to be deleted", partial(_delete_secrets, old))
 
 
-async def _make(token: str, api: Client) -> None:
-    """Make what Talos would of the token, which then leaves it as it is."""
-    public, _, secret = token.partition(".")
+async def _create_secret(token: str, api: Client) -> None:
+    """Create the same Secret as Talos would, so that Talos leaves it unchanged."""
+    token_id, _, secret = token.partition(".")
     data = {
-        "token-id": public,
+        "token-id": token_id,
         "token-secret": secret,
         "usage-bootstrap-authentication": "true",
         "auth-extra-groups": _GROUP,
     }
-    wanted = {
+    manifest = {
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": _name(token), "namespace": "kube-system"},
         "type": _TYPE,
         "data": {key: encoded(value) for key, value in data.items()},
     }
-    await api.apply(f"{_SECRETS}/{_name(token)}", wanted, managers.TALOS)
+    await api.apply(f"{_SECRETS}/{_name(token)}", manifest, managers.TALOS)
 
 
-async def _delete(tokens: Sequence[str], api: Client) -> None:
+async def _delete_secrets(tokens: Sequence[str], api: Client) -> None:
     for token in tokens:
         with unless_not_found():
             await api.delete(f"{_SECRETS}/{_name(token)}")

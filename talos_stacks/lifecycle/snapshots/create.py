@@ -1,4 +1,4 @@
-"""A snapshot of a living cluster, from one of its members to the place where it is kept."""
+"""Take an etcd snapshot from a running cluster, and store it encrypted."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
@@ -15,12 +15,12 @@ from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotE
 from talos_stacks.lifecycle.snapshots.storage import Place
 
 _PROMPT = 2.0
-"""Seconds after which the members that have answered go ahead of those that have not."""
+"""Seconds after which the members that have responded are tried before those that have not."""
 
 
 @dataclass(frozen=True)
 class Taken:
-    """A snapshot that is kept: where, from which member, how many bytes in clear, and the hash at its end."""
+    """A stored snapshot: its location, its source member, its plaintext size in bytes, and etcd's hash of it."""
 
     where: str
     member: str
@@ -28,13 +28,12 @@ class Taken:
     sha256: str
 
     def __str__(self) -> str:
-        """One line."""
-        return f"snapshot of etcd from {self.member} ({self.size} bytes, sha256 {self.sha256[:16]}) in {self.where}"
+        return f"etcd snapshot from {self.member} ({self.size} bytes, sha256 {self.sha256[:16]}) in {self.where}"
 
 
 async def take(
     cluster: str,
-    planes: Sequence[Machine],
+    control_planes: Sequence[Machine],
     credentials: Credentials,
     place: Place,
     recipients: Sequence[str],
@@ -42,14 +41,14 @@ async def take(
     patience: Patience,
     name: str = "",
 ) -> Taken:
-    """Take a snapshot from a healthy voter, check it, encrypt it to the recipients, and keep it in the place.
+    """Take a snapshot from a healthy voter, verify it, encrypt it to the recipients, and store it.
 
-    It is named by cluster and time unless ``name`` is given. A member that breaks off is left for the next one. Raises
-    SnapshotError; then there is nothing under the name.
+    The default name has the cluster and the time. If a member's stream breaks, the next member is tried.
+    Raises SnapshotError, in which case nothing is stored.
     """
     name = name or f"{cluster}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.db.age"
     failed, unhealthy = list[str](), list[str]()
-    async with patience.fleet(credentials) as fleet, aclosing(_voters(fleet, planes, unhealthy)) as voters:
+    async with patience.fleet(credentials) as fleet, aclosing(_voters(fleet, control_planes, unhealthy)) as voters:
         async for voter in voters:
             client = await fleet.client(voter)
             try:
@@ -63,16 +62,16 @@ async def take(
                 return Taken(place.named(name), voter.name, database.size, database.sha256)
             patience.report(f"snapshot failed: {failed[-1]}")
     if not failed:
-        raise SnapshotError("\n".join(["no member of etcd that votes is well, so there is no snapshot", *unhealthy]))
-    raise SnapshotError("\n".join(["no member of etcd gave a whole snapshot", *failed, *unhealthy]))
+        raise SnapshotError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
+    raise SnapshotError("\n".join(["no etcd member returned a complete snapshot", *failed, *unhealthy]))
 
 
-async def _voters(fleet: Fleet, planes: Sequence[Machine], unhealthy: list[str]) -> AsyncGenerator[Machine]:
+async def _voters(fleet: Fleet, control_planes: Sequence[Machine], unhealthy: list[str]) -> AsyncGenerator[Machine]:
     """Yield the healthy voters, and add a line to ``unhealthy`` for each other control plane.
 
     Followers that answer promptly come first, so that a machine that is off delays nothing. The leader comes last.
     """
-    probes = {asyncio.create_task(_probe(fleet, plane)): plane for plane in etcd.reachable(fleet, planes)}
+    probes = {asyncio.create_task(_probe(fleet, node)): node for node in etcd.reachable(fleet, control_planes)}
     leaders = []
     try:
         if probes:
@@ -93,13 +92,13 @@ async def _voters(fleet: Fleet, planes: Sequence[Machine], unhealthy: list[str])
         await asyncio.gather(*probes, return_exceptions=True)
 
 
-async def _probe(fleet: Fleet, plane: Machine) -> EtcdStatus | str:
-    """Return the status of a healthy voter, or why it is none. The role os:etcd:backup may make these calls."""
-    client = await fleet.client(plane)
+async def _probe(fleet: Fleet, node: Machine) -> EtcdStatus | str:
+    """Return the status of a healthy voter, or why the node is not one. The role os:etcd:backup allows these calls."""
+    client = await fleet.client(node)
     try:
         status = await client.etcd_status()
         if problem := etcd.member_problem(status):
-            return f"{plane.name}: {problem}"
+            return f"{node.name}: {problem}"
         await client.etcd_members(local=True)  # a linearizable read: the member has caught up with a quorum
     except TalosError as error:
         return str(error)

@@ -1,4 +1,4 @@
-"""Is this a whole snapshot of etcd? A bolt database, and behind it the SHA-256 that etcd ends a snapshot with."""
+"""Verify that an etcd snapshot is complete: a bbolt database followed by its SHA-256."""
 
 import hashlib
 
@@ -6,46 +6,44 @@ from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotE
 
 _HASH = hashlib.sha256().digest_size
 _PAGE = 512
-"""What every page size of a database is a multiple of: so etcd tells a snapshot from a copied database."""
+"""Every bbolt page size is a multiple of this, which is how etcd tells a snapshot from a copied database."""
 _MAGIC = slice(16, 24)
 _BOLT = bytes.fromhex("edda0ced02000000")
-"""In the first page, behind its header: bolt's magic number and the version of its format."""
-_NO_SNAPSHOT = "it is no snapshot of etcd"
-_NO_HASH = "it has no hash at its end"
-_WRONG_HASH = "its hash is another one than that at its end"
+"""bbolt's magic number and format version, after the header of the first page."""
+_NO_SNAPSHOT = "the data is not an etcd snapshot"
+_NO_HASH = "the snapshot has no trailing hash"
+_WRONG_HASH = "the snapshot does not match its hash"
 _FILE_HINTS = {
-    _NO_SNAPSHOT: "; name a file that `talos-stacks etcd snapshot` made",
-    _NO_HASH: ": it is cut off, or a database that was copied; take another snapshot, or the copy with"
-    " --skip-hash-check",
-    _WRONG_HASH: ": it is damaged; take another snapshot",
+    _NO_SNAPSHOT: "; use a file from `talos-stacks etcd snapshot`",
+    _NO_HASH: ": it is truncated, or a copied database; use another snapshot, or --skip-hash-check for a copy",
+    _WRONG_HASH: ": it is corrupt; use another snapshot",
 }
 
 
 class Database:
-    """Takes a snapshot piece by piece, as a file that is written to, and keeps none of it."""
+    """A write-only file object that verifies the snapshot written to it, without storing it."""
 
     def __init__(self) -> None:
-        """Begin before the first byte."""
         self.size = 0
         self._first = b""
         self._last = b""
         self._hash = hashlib.sha256()
 
-    def write(self, piece: bytes) -> int:
-        """Take the next piece."""
-        self.size += len(piece)
-        self._first += piece[: _MAGIC.stop - len(self._first)]
-        held = self._last + piece
-        self._hash.update(held[:-_HASH])
-        self._last = held[-_HASH:]
-        return len(piece)
+    def write(self, chunk: bytes) -> int:
+        """Process the next chunk."""
+        self.size += len(chunk)
+        self._first += chunk[: _MAGIC.stop - len(self._first)]
+        buffered = self._last + chunk
+        self._hash.update(buffered[:-_HASH])
+        self._last = buffered[-_HASH:]
+        return len(chunk)
 
     def flush(self) -> None:
-        """Do nothing: nothing is kept."""
+        """Do nothing, because nothing is stored."""
 
     @property
     def sha256(self) -> str:
-        """The hash at the end of the snapshot, which names its content."""
+        """The snapshot's trailing hash, which identifies its content."""
         return self._last.hex()
 
     def check_stream(self) -> None:
@@ -57,9 +55,9 @@ class Database:
             raise BrokenStreamError(f"the stream ended after {self.size} bytes, and {defect}; etcd may have stopped")
 
     def check(self, *, skip_hash: bool = False) -> None:
-        """Raise SnapshotError for what is no snapshot, or not the whole of one.
+        """Raise SnapshotError unless this is a complete snapshot.
 
-        ``skip_hash`` takes a database that was copied from a machine, which has no hash at its end.
+        ``skip_hash`` accepts a database file that was copied from a node, which has no trailing hash.
         """
         if defect := self._defect(skip_hash=skip_hash):
             raise SnapshotError(defect + _FILE_HINTS[defect])

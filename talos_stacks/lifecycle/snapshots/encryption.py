@@ -1,4 +1,4 @@
-"""Encrypting what comes in and decrypting what goes out, piece by piece: the whole is never in memory or on a disk."""
+"""Encrypt and decrypt snapshots as streams, so that the plaintext is never fully in memory or on disk."""
 
 import asyncio
 import contextlib
@@ -13,107 +13,107 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.database import Database
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
-_PIECE = 256 * 1024  # bytes; each piece costs a switch between threads
+_CHUNK = 256 * 1024  # bytes; each chunk costs a thread switch
 _AGE = b"age-encryption.org/v1\n"
-_CUT_OFF = "it cannot be decrypted to its end: it is cut off or damaged; take another snapshot"
+_TRUNCATED = "the snapshot cannot be fully decrypted: it is truncated or corrupt; use another snapshot"
 
 
-async def seal(pieces: AsyncIterator[bytes], recipients: Iterable[str], into: BinaryIO) -> Database:
-    """Encrypt a snapshot into a file, and return what it is once that was checked. Raises SnapshotError."""
-    known = keys.recipients(recipients)
-    reading, writing = os.pipe()  # pyrage pulls what it encrypts
-    sealing = asyncio.create_task(asyncio.to_thread(_encrypt, reading, into, known))
+async def seal(chunks: AsyncIterator[bytes], recipients: Iterable[str], into: BinaryIO) -> Database:
+    """Encrypt a snapshot into a file, verify it, and return its size and hash. Raises SnapshotError."""
+    parsed = keys.recipients(recipients)
+    reading, writing = os.pipe()  # pyrage pulls its input from a file
+    encrypting = asyncio.create_task(asyncio.to_thread(_encrypt, reading, into, parsed))
     database = Database()
     try:
         with os.fdopen(writing, "wb", buffering=0) as pipe:
-            async for piece in pieces:
-                database.write(piece)
-                await asyncio.to_thread(_write_all, pipe, piece)
-    except BrokenPipeError:  # the other side has the reason
+            async for chunk in chunks:
+                database.write(chunk)
+                await asyncio.to_thread(_write_all, pipe, chunk)
+    except BrokenPipeError:  # the encrypting thread has failed, and raises the cause below
         pass
     finally:
-        await sealing
+        await encrypting
     database.check_stream()
     return database
 
 
 def _encrypt(reading: int, into: BinaryIO, recipients: list[pyrage.x25519.Recipient]) -> None:
-    with os.fdopen(reading, "rb", buffering=_PIECE) as pipe:
+    with os.fdopen(reading, "rb", buffering=_CHUNK) as pipe:
         try:
             pyrage.encrypt_io(pipe, into, recipients)  # type: ignore[arg-type]  # any file will do
         except pyrage.EncryptError as error:
-            raise SnapshotError(f"it cannot be written: {error}") from None
+            raise SnapshotError(f"cannot write the snapshot: {error}") from None
 
 
-def _write_all(pipe: BinaryIO, piece: bytes) -> None:
-    left = memoryview(piece)
+def _write_all(pipe: BinaryIO, chunk: bytes) -> None:
+    left = memoryview(chunk)
     while left:
         left = left[pipe.write(left) :]
 
 
 class Sealed:
-    """A snapshot in a file that can be read again and again: encrypted, or as talosctl writes it."""
+    """A snapshot file that can be read repeatedly. It is encrypted, or in plaintext as talosctl writes it."""
 
     def __init__(self, file: BinaryIO, identity: str) -> None:
-        """Read nothing yet; ``identity`` may hold several, a line each. What is not encrypted needs none."""
+        """``identity`` has one age identity on each line. A plaintext snapshot needs none."""
         self._file = file
         self._identity = identity
         self._encrypted = False
 
     def check(self, *, skip_hash: bool = False) -> Database:
-        """Read it to its end. Raises SnapshotError for a wrong file and for a wrong key."""
+        """Read and verify the whole snapshot. Raises SnapshotError for a bad file or a wrong key."""
         self._file.seek(0)
         self._encrypted = self._file.read(len(_AGE)) == _AGE
         database = Database()
-        self._pour(database.write)
+        self._read_plaintext(database.write)
         database.check(skip_hash=skip_hash)
         return database
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        """Yield it in clear, once it was checked."""
+        """Yield the plaintext in chunks. Call `check` first."""
         reading, writing = os.pipe()
-        pouring = asyncio.create_task(asyncio.to_thread(self._pour_into, writing))
+        decrypting = asyncio.create_task(asyncio.to_thread(self._write_to_pipe, writing))
         try:
-            with os.fdopen(reading, "rb") as pipe:  # buffered, so that a read returns a full piece
-                while piece := await asyncio.to_thread(pipe.read, _PIECE):
-                    yield piece
+            with os.fdopen(reading, "rb") as pipe:  # buffered, so that a read returns a full chunk
+                while chunk := await asyncio.to_thread(pipe.read, _CHUNK):
+                    yield chunk
         finally:
-            await pouring
+            await decrypting
 
-    def _pour_into(self, writing: int) -> None:
+    def _write_to_pipe(self, writing: int) -> None:
         with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb", buffering=0) as pipe:
-            self._pour(lambda piece: _write_all(pipe, piece))
+            self._read_plaintext(lambda chunk: _write_all(pipe, chunk))
 
-    def _pour(self, take: Callable[[bytes], object]) -> None:
+    def _read_plaintext(self, consume: Callable[[bytes], object]) -> None:
         self._file.seek(0)
         if self._encrypted:
-            self._decrypt(_Taker(take))
+            self._decrypt(_CallbackWriter(consume))
             return
-        while piece := self._file.read(_PIECE):
-            take(piece)
+        while chunk := self._file.read(_CHUNK):
+            consume(chunk)
 
-    def _decrypt(self, taker: "_Taker") -> None:
+    def _decrypt(self, writer: "_CallbackWriter") -> None:
         try:
-            pyrage.decrypt_io(self._file, taker, keys.identities(self._identity))  # type: ignore[arg-type]  # as above
+            pyrage.decrypt_io(self._file, writer, keys.identities(self._identity))  # type: ignore[arg-type]  # as above
         except pyrage.DecryptError as error:
             if "No matching keys" not in str(error):
-                raise SnapshotError(_CUT_OFF) from None
+                raise SnapshotError(_TRUNCATED) from None
             raise SnapshotError(
-                "it is encrypted to other keys than that of this stack; take the identity of one of its recipients"
+                "the snapshot is not encrypted to this stack's key; use the identity of one of its recipients"
             ) from None
         except OSError as error:
             if isinstance(error, BrokenPipeError):
                 raise
-            raise SnapshotError(_CUT_OFF) from None
+            raise SnapshotError(_TRUNCATED) from None
 
 
-class _Taker(io.BufferedIOBase):
-    """A file for pyrage to write to."""
+class _CallbackWriter(io.BufferedIOBase):
+    """A file object that passes what pyrage writes to a callback."""
 
-    def __init__(self, take: Callable[[bytes], object]) -> None:
-        self._take = take
+    def __init__(self, consume: Callable[[bytes], object]) -> None:
+        self._consume = consume
 
-    def write(self, piece: Any) -> int:
-        """Pass a piece on."""
-        self._take(piece)
-        return len(piece)
+    def write(self, chunk: Any) -> int:
+        """Pass a chunk to the callback."""
+        self._consume(chunk)
+        return len(chunk)

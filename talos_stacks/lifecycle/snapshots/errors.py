@@ -1,8 +1,8 @@
-"""What goes wrong with a snapshot, said without anything that is in one."""
+"""Snapshot errors. Their messages never include snapshot content."""
 
 
 class SnapshotError(Exception):
-    """One sentence: what is wrong, and what to do about it."""
+    """A failed snapshot or restore. The message has the problem and the fix."""
 
 
 class BrokenStreamError(SnapshotError):

@@ -1,12 +1,11 @@
-"""A cluster from a snapshot: a new one that starts from it, or one whose etcd has lost its majority for good."""
+"""Start a new cluster from an etcd snapshot, or restore one that has permanently lost quorum."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
 
 import yaml
 
-from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
-from talos_stacks.clients.talos import quorum_loss as remains
+from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, quorum_loss
 from talos_stacks.clients.talos.cluster import wait_cluster
 from talos_stacks.clients.talos.conditions import ETCD, Condition, Unmet, votes
 from talos_stacks.clients.talos.errors import may_be_heard, redact
@@ -17,20 +16,20 @@ from talos_stacks.clients.talos.quorum_loss import Remains, Seen
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 Pieces = Callable[[], AsyncIterator[bytes]]
-"""Gives a snapshot in clear, from its beginning."""
+"""Returns a new stream of the plaintext snapshot."""
 HOLDS = 20.0
-"""Seconds for which no member may know a leader before a majority counts as lost: a leader is elected within two."""
+"""Seconds without any leader after which quorum counts as lost. An election takes up to two."""
 _PAUSE = 1.0
-_NOT_YET = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
+_RETRYABLE = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 
 
 async def start(
     machine: Machine, snapshot: Pieces, credentials: Credentials, *, skip_hash: bool = False, patience: Patience
 ) -> None:
-    """Start etcd on a control plane that waits for its bootstrap, from a snapshot; wait until it votes.
+    """Bootstrap etcd from a snapshot on a control plane that is waiting for it, and wait until the member votes.
 
-    It may be called again after a kill: an etcd that is there already is what is wanted. Raises NotReady, TalosError
-    and SnapshotError.
+    It is safe to call again after an interruption: an existing etcd counts as success. Raises NotReady, TalosError and
+    SnapshotError.
     """
     async with patience.fleet(credentials) as fleet:
         client = await fleet.client(machine)
@@ -40,8 +39,8 @@ async def start(
                 await client.etcd_recover(snapshot(), timeout=patience.timeout)
                 await client.bootstrap(recover=True, skip_hash_check=skip_hash)
             except TalosError as error:
-                if error.code in _NOT_YET:
-                    return Unmet(error.message, error.cure, "it to take the snapshot")
+                if error.code in _RETRYABLE:
+                    return Unmet(error.message, error.cure, "the node to accept the snapshot")
                 if error.code is not Code.ALREADY_EXISTS:
                     raise
             return None
@@ -51,58 +50,58 @@ async def start(
 
 
 async def prove_lost(
-    planes: Sequence[Machine], lost: Collection[str], credentials: Credentials, *, patience: Patience
+    control_planes: Sequence[Machine], lost: Collection[str], credentials: Credentials, *, patience: Patience
 ) -> list[Seen]:
-    """Return what the control planes are, once none that may live has known a leader for some time.
+    """Wait until no member has had a leader for ``HOLDS`` seconds, and return the state of each control plane.
 
-    ``lost`` are those that a person says are gone for good. Raises SnapshotError where etcd lives, and where a machine
-    does not say in time.
+    ``lost`` has the nodes that the operator declares permanently lost. Raises SnapshotError if a member has a leader,
+    or if the state of a node stays unknown.
     """
     clock = asyncio.get_running_loop().time
-    began = silent_since = clock()
+    start_time = leaderless_since = clock()
     async with patience.fleet(credentials) as fleet:
         while True:
-            seen = await remains.look(fleet, planes, lost)
-            _refuse_the_living(seen, lost)
-            unknown = [each for each in seen if each.remains is Remains.UNKNOWN]
+            observations = await quorum_loss.look(fleet, control_planes, lost)
+            _reject_if_alive(observations, lost)
+            unknown = [node for node in observations if node.remains is Remains.UNKNOWN]
             if unknown:
-                silent_since = clock()
-                if clock() - began > patience.timeout / 4:
+                leaderless_since = clock()
+                if clock() - start_time > patience.timeout / 4:
                     raise SnapshotError(_not_proven(unknown))
-            elif clock() - silent_since >= HOLDS:
-                return seen
+            elif clock() - leaderless_since >= HOLDS:
+                return observations
             await asyncio.sleep(_PAUSE)
 
 
-async def empty(seen: Iterable[Seen], credentials: Credentials, *, patience: Patience) -> None:
-    """Wipe etcd's data from every machine that has some, and wait until all of them wait for a bootstrap."""
-    seen = list(seen)
+async def empty(observations: Iterable[Seen], credentials: Credentials, *, patience: Patience) -> None:
+    """Wipe the etcd data from every node that has any, and wait until all are waiting to be bootstrapped."""
+    observations = list(observations)
     async with patience.fleet(credentials) as fleet:
-        for each in seen:
-            if each.remains is Remains.HAS_DATA:
-                patience.report(f"{label(each.machine)}: wiping the EPHEMERAL partition (/var) and rebooting")
-                await _wipe(await fleet.client(each.machine))
-            elif each.remains is Remains.FAILED:  # a failed service does not join by itself
-                patience.report(f"{label(each.machine)}: rebooting to restart its failed etcd service")
+        for node in observations:
+            if node.remains is Remains.HAS_DATA:
+                patience.report(f"{label(node.machine)}: wiping the EPHEMERAL partition (/var) and rebooting")
+                await _wipe(await fleet.client(node.machine))
+            elif node.remains is Remains.FAILED:  # a failed service does not join by itself
+                patience.report(f"{label(node.machine)}: rebooting to restart its failed etcd service")
                 with may_be_heard():
-                    await (await fleet.client(each.machine)).reboot()
-    await wait([(each.machine, [WAITS]) for each in seen], credentials, patience=patience)
+                    await (await fleet.client(node.machine)).reboot()
+    await wait([(node.machine, [WAITS]) for node in observations], credentials, patience=patience)
 
 
-async def until_whole(planes: Sequence[Machine], credentials: Credentials, *, patience: Patience) -> None:
-    """Wait until all control planes have joined, vote, and have a healthy API."""
-    await wait_cluster(planes, (), credentials, patience=patience)
+async def until_whole(control_planes: Sequence[Machine], credentials: Credentials, *, patience: Patience) -> None:
+    """Wait until all control planes have joined etcd as voters and have a healthy API server."""
+    await wait_cluster(control_planes, (), credentials, patience=patience)
 
 
-async def _waits(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def _awaits_bootstrap(fleet: Fleet, machine: Machine) -> Unmet | None:
     service = (await (await fleet.client(machine)).services()).get("etcd")
     if service and service.state == "Preparing":
         return None
-    said = f"its etcd is {service.state}: {service.message}" if service else "it has no etcd service yet"
-    return Unmet(said, f"`talosctl -n {machine.address} service etcd` and its console say more")
+    state = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service yet"
+    return Unmet(state, f"see `talosctl -n {machine.address} service etcd` and the node's console")
 
 
-WAITS = Condition("it to wait for its bootstrap", _waits)
+WAITS = Condition("etcd to be ready for bootstrap", _awaits_bootstrap)
 
 
 async def _restored(fleet: Fleet, machine: Machine) -> None:
@@ -119,40 +118,41 @@ _RESTORED = Condition("etcd to start from the snapshot", _restored)
 
 
 async def _wipe(client: Client) -> None:
-    labels = ("EPHEMERAL", *(("ETCD",) if _has_volume(await client.machine_configuration()) else ()))
+    labels = ("EPHEMERAL", *(("ETCD",) if _has_etcd_volume(await client.machine_configuration()) else ()))
     with may_be_heard():
         await client.reset(graceful=False, reboot=True, labels=labels)
 
 
-def _has_volume(configuration: str) -> bool:
-    """Tell whether etcd has a volume of its own, which wiping EPHEMERAL spares: from Talos 1.14 on."""
+def _has_etcd_volume(configuration: str) -> bool:
+    """Return whether etcd has its own volume (Talos 1.14 and later), which wiping EPHEMERAL does not erase."""
     documents = yaml.safe_load_all(configuration)
-    return any(each.get("kind") == "VolumeConfig" and each.get("name") == "ETCD" for each in documents if each)
+    return any(
+        document.get("kind") == "VolumeConfig" and document.get("name") == "ETCD" for document in documents if document
+    )
 
 
-def _refuse_the_living(seen: Iterable[Seen], lost: Collection[str]) -> None:
-    seen = list(seen)
-    if lives := [each for each in seen if each.remains is Remains.LIVES]:
+def _reject_if_alive(observations: Iterable[Seen], lost: Collection[str]) -> None:
+    observations = list(observations)
+    if with_leader := [node for node in observations if node.remains is Remains.LIVES]:
         raise SnapshotError(
             "\n".join(
                 [
-                    "etcd lives: nothing was touched, as a restore would throw away what it has",
-                    *map(str, lives),
-                    "a member that is sick is replaced, not restored: `talos-stacks etcd status` says what is wrong",
+                    "etcd still has a leader; nothing was changed, because a restore would discard its data",
+                    *map(str, with_leader),
+                    "replace an unhealthy member instead of restoring; see `talos-stacks etcd status`",
                 ]
             )
         )
-    if back := [each for each in seen if each.machine.name in lost]:
-        names = ", ".join(each.machine.name for each in back)
-        raise SnapshotError(f"{names} answers, so it is not lost: leave --lost out for it, or turn it off for good")
+    if responding := [node for node in observations if node.machine.name in lost]:
+        names = ", ".join(node.machine.name for node in responding)
+        raise SnapshotError(f"{names} still responds; remove it from --lost, or power it off permanently")
 
 
 def _not_proven(unknown: Iterable[Seen]) -> str:
     return "\n".join(
         [
-            "it is not proven that etcd has lost its majority, so nothing was touched; these may live:",
+            "cannot prove that etcd has lost quorum, so nothing was changed; these nodes may still be running:",
             *map(str, unknown),
-            "bring them back, or say of each that is gone for good, and will never come back with its data:"
-            " --lost NAME",
+            "bring them back, or pass --lost NAME for each one that will never come back with its data",
         ]
     )

@@ -1,4 +1,4 @@
-"""What a stack file says of snapshots, and what of it only the library of age keys knows to be wrong."""
+"""The stack's snapshot settings, and the validation of recipients, which needs the age library."""
 
 import os
 from collections.abc import Iterator
@@ -10,21 +10,22 @@ from talos_stacks.lifecycle.snapshots.storage import Place
 from talos_stacks.topology.settings import Backup
 
 IDENTITY = "snapshotIdentity"
-"""The key of the stack's configuration that has the age identity of its snapshots, a secret."""
+"""The secret stack configuration key that holds the age identity for snapshots."""
 
 
 REHEARSED = "TALOS_STACKS_SNAPSHOTS"
-"""The variable with the folder for snapshots of a rehearsal: never where those of the real cluster are."""
+"""The environment variable with a rehearsal's snapshot folder, which keeps them apart from the real snapshots."""
 
 
 def place_of(backup: Backup, base: Path) -> Place:
-    """Return where a stack file in the folder ``base`` keeps snapshots, or where a rehearsal does."""
+    """Return the snapshot storage of a stack whose file is in ``base``, or that of its rehearsal."""
     return Place(os.environ.get(REHEARSED) or backup.to, base, backup.endpoint, backup.region)
 
 
 def not_recipients(backup: Backup | None) -> Iterator[Finding]:
-    """Yield the recipients that nobody could encrypt to: they have the right form, and a letter is wrong."""
-    given = backup.recipients if backup else ()
-    for text in keys.not_recipients(given):
-        cure = "copy it again from `talos-stacks etcd key`, or from where the key was made"
-        yield Finding.at(("backup", "recipients", given.index(text)), text, "is misspelt: its checksum is wrong", cure)
+    """Yield a finding for each recipient that looks right but has an invalid checksum."""
+    configured = backup.recipients if backup else ()
+    for text in keys.not_recipients(configured):
+        cure = "copy it again from `talos-stacks etcd key`, or from where the key was generated"
+        path = ("backup", "recipients", configured.index(text))
+        yield Finding.at(path, text, "has an invalid checksum, probably from a typo", cure)

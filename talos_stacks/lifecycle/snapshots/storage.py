@@ -1,4 +1,4 @@
-"""Where snapshots are kept: in a folder, or in an S3 bucket. Nothing is there under its name before it is whole."""
+"""Store snapshots in a folder or an S3 bucket. A file only appears under its name once it is complete."""
 
 import contextlib
 import os
@@ -16,16 +16,15 @@ if TYPE_CHECKING:
     from obstore.store import S3Store
 
 S3 = "s3://"
-_CREDENTIALS = "see that AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are set, and backup.endpoint and backup.region"
+_S3_HINT = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, backup.endpoint and backup.region"
 _RETRIES: Any = {"max_retries": 3, "retry_timeout": timedelta(seconds=30)}
 
 
 @dataclass(frozen=True)
 class Place:
-    """A folder, relative to ``base``, or ``s3://bucket/prefix``. ``endpoint`` and ``region`` are those of the bucket.
+    """A folder relative to ``base``, or ``s3://bucket/prefix`` at ``endpoint`` in ``region``.
 
-    Credentials of a bucket come from the same variables as those of a Pulumi backend in one. Methods raise
-    SnapshotError.
+    S3 credentials come from the same environment variables as for Pulumi's S3 backend. Methods raise SnapshotError.
     """
 
     to: str
@@ -35,43 +34,43 @@ class Place:
 
     @contextlib.contextmanager
     def writing(self, name: str) -> Iterator[BinaryIO]:
-        """Give a file to write to, which is there under its name when the block ends well, and else not at all."""
+        """Yield a file to write to. It is stored under ``name`` only if the block succeeds."""
         if not self.to.startswith(S3):
-            with _saying(self.to, "write"), _in_folder(self.base / self.to, name) as file:
+            with _translate_errors(self.to, "write"), _write_atomically(self.base / self.to, name) as file:
                 yield file
             return
         with tempfile.TemporaryFile() as file:
             yield file
             file.seek(0)
             store, prefix = self._bucket(self.to)
-            with _saying(self.to, "write"):
+            with _translate_errors(self.to, "write"):
                 _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file)
 
     def named(self, name: str) -> str:
-        """Return where something of that name is."""
+        """Return the path or URL of the snapshot with this name."""
         return f"{self.to.rstrip('/')}/{name}"
 
     @contextlib.contextmanager
     def reading(self, source: str) -> Iterator[BinaryIO]:
-        """Give a file, one of a bucket as a copy that is gone afterwards; ``source`` is a path or an s3:// URL."""
+        """Yield the file at a path or an s3:// URL. An object is downloaded to a temporary file first."""
         if not source.startswith(S3):
-            with _saying(source, "read"), (self.base / source).open("rb") as file:
+            with _translate_errors(source, "read"), (self.base / source).open("rb") as file:
                 yield file
             return
         with tempfile.TemporaryFile() as file:
             store, key = self._bucket(source)
-            with _saying(source, "read"):
-                for piece in _obstore().get(store, key).stream():
-                    file.write(piece)
+            with _translate_errors(source, "read"):
+                for chunk in _obstore().get(store, key).stream():
+                    file.write(chunk)
             yield file
 
     def _bucket(self, url: str) -> "tuple[S3Store, str]":
-        """Return the bucket of a URL, and what is behind it there."""
+        """Return the bucket of a URL and the key within it."""
         from obstore.store import S3Store
 
         parts = urlsplit(url)
         options: dict[str, Any] = {"endpoint": self.endpoint, "region": self.region}
-        with _saying(url, "use"):
+        with _translate_errors(url, "use"):
             store = S3Store(
                 parts.netloc,
                 client_options={"allow_http": True},
@@ -82,13 +81,13 @@ class Place:
 
 
 def _obstore() -> Any:
-    import obstore  # a tenth of a second, for those who keep snapshots in a bucket
+    import obstore  # takes 0.1 s, and only S3 storage needs it
 
     return obstore
 
 
 @contextlib.contextmanager
-def _in_folder(folder: Path, name: str) -> Iterator[BinaryIO]:
+def _write_atomically(folder: Path, name: str) -> Iterator[BinaryIO]:
     folder.mkdir(parents=True, exist_ok=True)
     descriptor, unfinished = tempfile.mkstemp(prefix=f".{name}.", dir=folder)
     try:
@@ -102,14 +101,14 @@ def _in_folder(folder: Path, name: str) -> Iterator[BinaryIO]:
 
 
 @contextlib.contextmanager
-def _saying(place: str, doing: str) -> Iterator[None]:
-    """Turn what a file system or a bucket says into one sentence."""
+def _translate_errors(location: str, action: str) -> Iterator[None]:
+    """Convert file system and object store errors to a one-line SnapshotError."""
     try:
         yield
     except OSError as error:
-        raise SnapshotError(f"cannot {doing} {error.filename or place}: {error.strerror or error}") from None
+        raise SnapshotError(f"cannot {action} {error.filename or location}: {error.strerror or error}") from None
     except Exception as error:
         if not type(error).__module__.startswith("obstore"):
             raise
-        said = " ".join(str(error).partition("Debug source")[0].split())
-        raise SnapshotError(f"cannot {doing} {place}: {type(error).__name__}: {said}; {_CREDENTIALS}") from None
+        message = " ".join(str(error).partition("Debug source")[0].split())
+        raise SnapshotError(f"cannot {action} {location}: {type(error).__name__}: {message}; {_S3_HINT}") from None

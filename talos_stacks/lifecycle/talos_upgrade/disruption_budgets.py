@@ -1,4 +1,4 @@
-"""Whether disruption budgets let pods go, asked before the first machine of an upgrade is installed."""
+"""Check that PodDisruptionBudgets allow draining, before the first node of an upgrade is changed."""
 
 from collections.abc import Sequence
 
@@ -9,25 +9,25 @@ from talos_stacks.clients.talos.polling import Patience, until_met
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 
-_CURE = "`kubectl get pdb -A` shows them; add replicas, wait until pods are ready, or set rollout.drain"
+_HINT = "see `kubectl get pdb -A`; add replicas, wait until the pods are ready, or set rollout.drain"
 
 
 async def wait_until_pods_may_go(
-    emptied: Sequence[Machine], control_planes: Sequence[Machine], credentials: Credentials, patience: Patience
+    to_drain: Sequence[Machine], control_planes: Sequence[Machine], credentials: Credentials, patience: Patience
 ) -> None:
-    """Wait until every budget lets a pod go from the machines. Raises NotReady, which names those that do not."""
-    first = emptied[0]
-    addresses = [machine.address for machine in emptied]
+    """Wait until every budget allows an eviction from these nodes. Raises NotReady, naming the blocking budgets."""
+    first = to_drain[0]
+    addresses = [machine.address for machine in to_drain]
 
-    async def look() -> Unmet | None:
+    async def probe() -> Unmet | None:
         try:
             client = await ready_api(fleet, control_planes, first, patience)
-            found = await budgets.used_up(client, addresses)
+            blocking = await budgets.used_up(client, addresses)
         except KubernetesError as error:
-            return Unmet(str(error), _CURE, "disruption budgets to be known")
-        if not found:
+            return Unmet(str(error), _HINT, "the list of disruption budgets")
+        if not blocking:
             return None
-        return Unmet("; ".join(map(str, found)), _CURE, "disruption budgets that let its pods go")
+        return Unmet("; ".join(map(str, blocking)), _HINT, "disruption budgets to allow a drain")
 
     async with patience.fleet(credentials) as fleet:
-        await until_met(first, look, patience)
+        await until_met(first, probe, patience)

@@ -1,4 +1,4 @@
-"""Which machines an earlier run has left half way: their Nodes have its marker or its cordon."""
+"""Find the nodes that an interrupted update left half done: their Nodes have the upgrade marker or our cordon."""
 
 from collections.abc import Sequence
 
@@ -8,21 +8,21 @@ from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api, state_of
 from talos_stacks.lifecycle.node.spec import Machine
 
-_LOOK = Patience(timeout=10)
+_QUICK_PROBE = Patience(timeout=10)
 
 
 async def nodes_by_address(control_planes: Sequence[Machine], credentials: Credentials) -> dict[str, Node] | None:
-    """Return all Nodes; None where Kubernetes does not say."""
+    """Return all Nodes by address, or None if Kubernetes is unreachable."""
     try:
-        async with _LOOK.fleet(credentials) as fleet:
-            api = await ready_api(fleet, control_planes, control_planes[-1], _LOOK)
-            found = await nodes.nodes(api)
+        async with _QUICK_PROBE.fleet(credentials) as fleet:
+            api = await ready_api(fleet, control_planes, control_planes[-1], _QUICK_PROBE)
+            all_nodes = await nodes.nodes(api)
     except (NotReady, KubernetesError):
         return None
-    return {address: node for node in found for address in node.addresses}
+    return {address: node for node in all_nodes for address in node.addresses}
 
 
 async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> set[str]:
-    """Return their addresses; none where Kubernetes does not say."""
-    found = await nodes_by_address(control_planes, credentials) or {}
-    return {address for address, node in found.items() if any(state_of(node))}
+    """Return the addresses of the half-done nodes; none if Kubernetes is unreachable."""
+    all_nodes = await nodes_by_address(control_planes, credentials) or {}
+    return {address for address, node in all_nodes.items() if any(state_of(node))}

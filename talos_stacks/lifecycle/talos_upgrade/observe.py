@@ -1,4 +1,4 @@
-"""Looking at one machine and its Node until it says what has to be known."""
+"""Observe the state of a node and its Kubernetes Node during a Talos upgrade."""
 
 from dataclasses import replace
 
@@ -17,14 +17,14 @@ from talos_stacks.versions import Contract, read_version
 
 _LIFECYCLE = Contract(1, 13)
 """The first release with LifecycleService."""
-_LOOK = Patience(timeout=5)
+_QUICK_PROBE = Patience(timeout=5)
 
 
 class Observer:
-    """Asks one machine. Every method raises NotReady when the time is up, with what was seen last."""
+    """Polls one node. On timeout, every method raises NotReady with the last observation."""
 
     def __init__(self, release: Release, fleet: Fleet, node: MachineNode, patience: Patience, *, adopt: bool) -> None:
-        """Look at nothing yet; ``adopt``: the machine is new to the state."""
+        """``adopt`` means that the node is not in the Pulumi state yet."""
         self._release = release
         self._machine = release.machine
         self._fleet = fleet
@@ -33,66 +33,66 @@ class Observer:
         self._adopt = adopt
 
     async def look(self) -> Seen | None:
-        """Return what the machine and its Node say; None for one that is adopted before its first configuration.
+        """Return the node's state, or None if it is being adopted and is in maintenance mode.
 
-        Raises Refused for any other machine that waits for one.
+        Raises Refused for any other node in maintenance mode.
         """
 
-        async def look() -> Seen | Unmet | None:
+        async def probe() -> Seen | Unmet | None:
             try:
-                return await self._seen()
+                return await self._observe()
             except TalosError as error:
                 if not await in_maintenance(self._fleet, self._machine):
-                    return Unmet(error.message, error.cure, "its machine API to answer")
+                    return Unmet(error.message, error.cure, "the Talos API to respond")
                 if not self._adopt:
                     raise Refused(
-                        f"{label(self._machine)}: is in maintenance mode: it was reset or installed anew, and has no"
-                        " configuration; `up --refresh` gives it one again"
+                        f"{label(self._machine)}: the node is in maintenance mode, because it was reset or reinstalled;"
+                        " run `up --refresh` to configure it again"
                     ) from None
                 return None
 
-        return await until_met(self._machine, look, self._patience)
+        return await until_met(self._machine, probe, self._patience)
 
     async def until_it_runs(self) -> None:
-        """Wait until the machine is through with its boot and says that it is ready."""
-        way_back = "if a new release is at fault, `talosctl rollback` there, then `up --refresh`"
+        """Wait until the node has finished booting and is ready."""
+        rollback = "if the new version is the cause, run `talosctl rollback` on the node, then `up --refresh`"
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             unmet = await READY.unmet(self._fleet, self._machine)
-            return unmet and replace(unmet, cure=f"{unmet.cure}; {way_back}")
+            return unmet and replace(unmet, cure=f"{unmet.cure}; {rollback}")
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
     async def until_no_installer(self) -> None:
-        """Wait until no installer is at work. An installation of no image asks that: it is refused in any case."""
+        """Wait until no installer is running. The probe is an install without an image, which Talos always rejects."""
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             try:
                 await (await self._client()).install("")
             except TalosError as error:
                 if error.code is not Code.INVALID_ARGUMENT:
-                    return Unmet(error.message, error.cure, "its installer to end")
+                    return Unmet(error.message, error.cure, "the installer to finish")
             return None
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
-    async def _seen(self) -> Seen:
+    async def _observe(self) -> Seen:
         client = await self._client()
         tag, schematic, boot = (await client.version()).tag, await client.schematic(), await client.boot_id()
         status = await client.machine_status()
-        as_wanted = (tag, schematic) == (self._release.version, self._release.schematic)
-        marker, cordoned = await self._noted(hurry=self._adopt and as_wanted)
+        is_target = (tag, schematic) == (self._release.version, self._release.schematic)
+        marker, cordoned = await self._read_annotations(hurry=self._adopt and is_target)
         version = read_version(tag)
         lifecycle = version is None or version.contract >= _LIFECYCLE
-        if lifecycle and not as_wanted:
+        if lifecycle and not is_target:
             lifecycle = not await client.passes_kernel_arguments()
-        can_stage = as_wanted or not self._release.staged or _can_stage(await client.machine_configuration())
+        can_stage = is_target or not self._release.staged or _can_stage(await client.machine_configuration())
         return Seen(tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle, can_stage)
 
-    async def _noted(self, *, hurry: bool) -> tuple[Marker | None, bool]:
-        """Return what is noted on the Node. A machine that is adopted as it is may be of a cluster that is not up."""
+    async def _read_annotations(self, *, hurry: bool) -> tuple[Marker | None, bool]:
+        """Return the Node's marker and cordon. With ``hurry``, give up quickly: an adopted cluster may be down."""
         try:
-            return state_of(await self._node.read(_LOOK if hurry else None))
+            return state_of(await self._node.read(_QUICK_PROBE if hurry else None))
         except NotReady:
             if hurry:
                 return None, False

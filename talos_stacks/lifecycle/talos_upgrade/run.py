@@ -1,4 +1,4 @@
-"""Bringing one machine to its release: one step after the other, each derived from what the machine says then."""
+"""Upgrade Talos on one node: observe its state, take the next step, and repeat."""
 
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
@@ -23,17 +23,18 @@ _IMAGE_DELETED = "not found in containerd store"
 
 
 async def bring(release: Release, credentials: Credentials, report: Report, *, adopt: bool) -> Mapping[str, str]:
-    """Bring the machine to the release; return version and schematic where it runs another one all the same.
+    """Upgrade the node, or resume its upgrade. Raises Refused.
 
-    ``adopt``: it is new to the state, so it may also wait for its first configuration. That installs what is wanted,
-    but not beside a Talos that is on its disk: such a machine joins with what it has. Raises Refused.
+    ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config then
+    installs the target, unless Talos is already on its disk. In that case the node joins with the version and schematic
+    on its disk, which are returned. Otherwise the result is empty.
     """
     async with at_work(release.timeout, credentials, report) as (fleet, patience):
         return await _Upgrade(release, credentials, fleet, patience.over(fleet), adopt=adopt).run()
 
 
 class _Upgrade:
-    """Owns the way of one machine."""
+    """The upgrade of one node."""
 
     def __init__(
         self,
@@ -49,16 +50,16 @@ class _Upgrade:
         self._fleet = fleet
         self._report = patience.report
         self._node = MachineNode(release, fleet, patience)
-        self._down = GoingDown(release, self._node, credentials, fleet, patience)
+        self._node_reboot = GoingDown(release, self._node, credentials, fleet, patience)
         self._observer = Observer(release, fleet, self._node, patience, adopt=adopt)
-        self._unseen = False  # whether this run has lost sight of an installer before
-        self._lost_image = False  # whether Talos has deleted the installer image in this run before
-        self._began = False  # whether this run has asked for an installation
+        self._lost_installer = False  # this update has already lost its connection to an installer once
+        self._lost_image = False  # Talos has already deleted the installer image once during this update
+        self._has_started = False  # this update has requested an installation
         self._steps: Mapping[Step, Callable[[Seen], Awaitable[None]]] = {
             Step.WAIT: self._wait,
             Step.INSTALL: self._install,
-            Step.UPGRADE: self._upgrade,
-            Step.SETTLE: self._settle,
+            Step.UPGRADE: self._legacy_upgrade,
+            Step.SETTLE: self._resume_installation,
             Step.REBOOT: self._reboot,
             Step.FINISH: self._finish,
             Step.ROLLED_BACK: self._rolled_back,
@@ -66,36 +67,36 @@ class _Upgrade:
 
     async def run(self) -> Mapping[str, str]:
         """Take steps until there is nothing left to do."""
-        while seen := await self._observer.look():
-            step = next_step(self._release, seen)
+        while observed := await self._observer.look():
+            step = next_step(self._release, observed)
             if step is Step.NOTHING:
                 return {}
-            self._report(f"{label(self._machine)}: it runs {seen.version}; next: {step.value}")
-            await self._steps[step](seen)
-        return await self._on_its_disk()
+            self._report(f"{label(self._machine)}: running {observed.version}; next: {step.value}")
+            await self._steps[step](observed)
+        return await self._installed_on_disk()
 
-    async def _on_its_disk(self) -> Mapping[str, str]:
-        """Ask a machine without a configuration; one that does not say is taken to have nothing."""
-        wanted = {"version": self._release.version, "schematic": self._release.schematic}
+    async def _installed_on_disk(self) -> Mapping[str, str]:
+        """Return what a node in maintenance mode has on disk, if that is not the target. An error counts as nothing."""
+        target = {"version": self._release.version, "schematic": self._release.schematic}
         try:
             client = await self._fleet.anonymous(self._machine)
             if not any(disk.system_disk for disk in await client.disks()):
                 return {}
-            found = {"version": (await client.version()).tag, "schematic": await client.schematic()}
+            installed = {"version": (await client.version()).tag, "schematic": await client.schematic()}
         except TalosError:
             return {}
-        if found == wanted:
+        if installed == target:
             return {}
-        has = f"has {found['version']} on its disk, and joins with that"
-        self._report(f"{label(self._machine)}: {has}; the next `up` upgrades it")
-        return found
+        message = f"joins with {installed['version']}, which is already on its disk; the next `up` upgrades it"
+        self._report(f"{label(self._machine)}: {message}")
+        return installed
 
     async def _wait(self, _: Seen) -> None:
         await self._observer.until_it_runs()
 
-    async def _install(self, seen: Seen) -> None:
-        """Install only what may be booted: a machine that has to wait then would boot it whenever its power fails."""
-        self._check_path(seen)
+    async def _install(self, observed: Seen) -> None:
+        """Install only after the quorum check and the drain, because any power failure would boot the new version."""
+        self._check_path(observed)
         if self._release.staged:
             self._report(
                 f"{label(self._machine)}: rollout.staged does not apply, because Talos skips a staged upgrade on a node"
@@ -103,19 +104,19 @@ class _Upgrade:
             )
         client = await self._client()
         await self._pull(client)
-        async with self._down.spared():
+        async with self._node_reboot.spared():
             await self._pull(client)  # Talos deletes an image an hour after its first pull, which may be during a drain
-            await self._install_with(client, seen)
+            await self._install_with(client, observed)
 
-    async def _install_with(self, client: Client, seen: Seen) -> None:
-        self._began = True
-        await self._node.note(Marker(Phase.INSTALLING, seen.boot, self._release.image))
+    async def _install_with(self, client: Client, observed: Seen) -> None:
+        self._has_started = True
+        await self._node.note(Marker(Phase.INSTALLING, observed.boot, self._release.image))
         try:
-            async with self._saying(f"installing {self._release.version}"):
+            async with self._heartbeat(f"installing {self._release.version}"):
                 installed = await client.install(self._release.image, timeout=self._release.timeout)
         except TalosError as error:
             if error.code in CUT_OFF:
-                self._lost_sight(error)
+                self._on_lost_installer(error)
                 return
             await self._node.finish()
             if _IMAGE_DELETED not in error.message or self._lost_image:
@@ -125,67 +126,67 @@ class _Upgrade:
         if installed.exit_code != 0:
             await self._node.finish()
             raise Refused(
-                f"{label(self._machine)}: {_end(installed)}; it runs {seen.version} as before; mend what the installer"
-                " names and run `up` again"
+                f"{label(self._machine)}: {_describe_failure(installed)}; the node still runs {observed.version};"
+                " fix the cause and run `up` again"
             )
-        await self._node.note(Marker(Phase.INSTALLED, seen.boot, self._release.image))
+        await self._node.note(Marker(Phase.INSTALLED, observed.boot, self._release.image))
 
-    def _lost_sight(self, error: TalosError) -> None:
-        """Let the installer go on: what became of it is looked for, by a reboot.
+    def _on_lost_installer(self, error: TalosError) -> None:
+        """Tolerate a lost connection to the installer. The reboot shows whether it has succeeded.
 
-        Once a run: what cuts every long call would else reboot the machine again and again. Raises Refused.
+        Raises Refused the second time, or a proxy that cuts all long calls would cause an endless series of reboots.
         """
-        if self._unseen:
+        if self._lost_installer:
             raise Refused(
-                f"{label(self._machine)}: lost the connection to its installer twice, and after the first time nothing"
-                f" was installed: {error.message}; see what ends long calls on the way there, such as a proxy, or run"
-                " `up` from a place nearer to it"
+                f"{label(self._machine)}: lost the connection to the installer twice, and the first attempt installed"
+                f" nothing: {error.message}; check for a proxy or firewall that cuts long calls, or run `up` from a"
+                " host closer to the node"
             )
-        self._unseen = True
+        self._lost_installer = True
 
-    async def _settle(self, seen: Seen) -> None:
-        """Wait for an installer whose end was not seen, and take it that it ended well.
+    async def _resume_installation(self, observed: Seen) -> None:
+        """Wait for an installer whose result is unknown, and reboot as if it had succeeded.
 
-        If it did not, the machine boots what it ran, and is installed then: a second installation before the reboot
-        would delete what it runs.
+        If it failed, the node boots its old version and is installed again. Installing again before the reboot could
+        delete the running version.
         """
 
         await self._observer.until_no_installer()
-        await self._reboot(seen)
+        await self._reboot(observed)
 
-    async def _reboot(self, seen: Seen) -> None:
-        async with self._down.spared():
-            await self._down.reboot(seen.boot)
-        await self._down.until_rebooted(seen.boot)
+    async def _reboot(self, observed: Seen) -> None:
+        async with self._node_reboot.spared():
+            await self._node_reboot.reboot(observed.boot)
+        await self._node_reboot.until_rebooted(observed.boot)
 
-    async def _upgrade(self, seen: Seen) -> None:
-        """Use the older call: it installs and reboots, and its answer promises neither."""
-        self._check_path(seen)
-        staged = is_staged(self._release, seen)
-        if seen.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
-            await self._pull(await self._client())  # the call pulls too, but only when the Node is drained already
-        async with self._down.spared():
-            await self._down.forfeit_leadership()
-            await self._upgrade_out_of(seen.boot, staged=staged)
-        await self._down.until_rebooted(seen.boot, talos_drains=not staged)
+    async def _legacy_upgrade(self, observed: Seen) -> None:
+        """Use the legacy Upgrade call, which installs and reboots. Its response guarantees neither."""
+        self._check_path(observed)
+        staged = is_staged(self._release, observed)
+        if observed.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
+            await self._pull(await self._client())  # the call pulls too, but only after the Node is drained
+        async with self._node_reboot.spared():
+            await self._node_reboot.forfeit_leadership()
+            await self._request_upgrade(observed.boot, staged=staged)
+        await self._node_reboot.until_rebooted(observed.boot, talos_drains=not staged)
 
-    async def _upgrade_out_of(self, boot: str, *, staged: bool) -> None:
-        self._began = True
+    async def _request_upgrade(self, boot: str, *, staged: bool) -> None:
+        self._has_started = True
         await self._node.note(Marker(Phase.UPGRADING, boot, self._release.image))
-        loss = self._release.accept_quorum_loss and sum(not each.retire for each in self._release.control_planes) == 2
+        force = self._release.accept_quorum_loss and sum(not node.retire for node in self._release.control_planes) == 2
 
         def upgrade(client: Client) -> Awaitable[str]:
             image, timeout = self._release.image, self._release.timeout
-            return client.upgrade(image, stage=staged, force=loss, timeout=timeout)
+            return client.upgrade(image, stage=staged, force=force, timeout=timeout)
 
         try:
-            async with self._saying(f"upgrading to {self._release.version}"):
-                await self._down.asked(upgrade, unless=boot)
+            async with self._heartbeat(f"upgrading to {self._release.version}"):
+                await self._node_reboot.asked(upgrade, unless=boot)
         except TalosError:
             await self._node.finish()
             raise
         except NotReady as error:
-            if not await self._is_still_in(boot):
+            if not await self._is_same_boot(boot):
                 raise
             raise Refused(
                 f"{label(self._machine)}: did not accept the upgrade within {self._release.timeout:.0f} s, although the"
@@ -193,8 +194,8 @@ class _Upgrade:
                 f" {registry_hint(self._machine, self._release.image)}"
             ) from error
 
-    async def _is_still_in(self, boot: str) -> bool:
-        """Tell whether the node answers from this boot and has not begun to end it."""
+    async def _is_same_boot(self, boot: str) -> bool:
+        """Return whether the node responds with this boot ID and is not going down."""
         try:
             client = await self._client()
             return await client.boot_id() == boot and not (await client.machine_status()).stage.ends
@@ -204,39 +205,39 @@ class _Upgrade:
     async def _finish(self, _: Seen) -> None:
         await self._node.finish()
 
-    async def _rolled_back(self, seen: Seen) -> None:
-        """Say so. Where an earlier run did not see it any more, the next try is this run's. Raises Refused."""
+    async def _rolled_back(self, observed: Seen) -> None:
+        """Report a rollback. Raises Refused, unless it was an earlier update's attempt, which this one retries."""
         await self._node.finish()
-        said = (
-            f"{label(self._machine)}: came back from its reboot with {seen.version} again, not with"
-            f" {self._release.version}: Talos rolled back, or its installer failed"
+        problem = (
+            f"{label(self._machine)}: rebooted into {observed.version} instead of {self._release.version}:"
+            " Talos rolled back, or the installer failed"
         )
-        if not self._began:
-            return self._report(f"{said}, in an earlier run")
+        if not self._has_started:
+            return self._report(f"{problem} in an earlier update")
         raise Refused(
-            f"{said}; `talosctl -n {self._machine.address} dmesg` and its console may say why; after that is fixed,"
-            " `up` tries again"
+            f"{problem}; see `talosctl -n {self._machine.address} dmesg` and the node's console, fix the cause,"
+            " and run `up` again"
         )
 
-    def _check_path(self, seen: Seen) -> None:
-        if why := refusal(seen.version, self._release.version):
-            raise Refused(f"{label(self._machine)}: cannot be given {self._release.version}: {why}")
+    def _check_path(self, observed: Seen) -> None:
+        if problem := refusal(observed.version, self._release.version):
+            raise Refused(f"{label(self._machine)}: cannot install {self._release.version}: {problem}")
 
     async def _pull(self, client: Client) -> None:
         try:
-            async with self._saying(f"pulling {self._release.image}"):
+            async with self._heartbeat(f"pulling {self._release.image}"):
                 await client.pull(self._release.image, timeout=self._release.timeout)
         except TalosError as error:
             if error.code is Code.NOT_FOUND:
                 raise Refused(
-                    f"{label(self._machine)}: there is no image {self._release.image}: {error.message}; see that the"
-                    " version and its extensions exist and that the machine can reach the registry"
+                    f"{label(self._machine)}: image {self._release.image} not found: {error.message}; check that the"
+                    " version and its extensions exist and that the node can reach the registry"
                 ) from None
             if failure := await explain_failed_pull(self._fleet, self._machine, self._release.image, error):
                 raise Refused(f"{label(self._machine)}: {failure}") from None
             raise
 
-    def _saying(self, what: str) -> AbstractAsyncContextManager[None]:
+    def _heartbeat(self, what: str) -> AbstractAsyncContextManager[None]:
         line = f"{label(self._machine)}: still {what}"
         return saying(self._report, lambda waited: f"{line} after {waited:.0f} s")
 
@@ -244,7 +245,7 @@ class _Upgrade:
         return await self._fleet.client(self._machine)
 
 
-def _end(installed: Installed) -> str:
-    """Say how an installer ended that did not end well."""
+def _describe_failure(installed: Installed) -> str:
+    """Describe how an installer failed."""
     code = "without an exit code" if installed.exit_code is None else f"with exit code {installed.exit_code}"
-    return f"the installer ended {code}: {redact('; '.join(installed.said)) or 'it said nothing'}"
+    return f"the installer failed {code}: {redact('; '.join(installed.said)) or 'no output'}"

@@ -1,4 +1,4 @@
-"""The Talos release and schematic of a node, as a resource: its properties, and what a change of them means."""
+"""Inputs of the Release resource, a node's Talos version and schematic, and how they are compared with the state."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -11,14 +11,14 @@ from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.versions import read_version
 
 UNFINISHED = "unfinished"
-"""On record where a refresh saw the marker of an upgrade that did not end: an update ends it."""
+"""The output that a refresh sets if it finds the marker of an interrupted upgrade. The next update finishes it."""
 _COMPARED = ("address", "version", "schematic")
-"""Which machine it is, and what it is asked for; all else are settings of the way there."""
+"""The properties that identify the machine and its target. All others only configure the upgrade."""
 
 
 @dataclass(frozen=True)
 class Release(Outage):
-    """What a node shall run, and how it gets there."""
+    """A node's target version and schematic, and the settings for its upgrade."""
 
     version: str
     schematic: str
@@ -27,7 +27,7 @@ class Release(Outage):
 
     @classmethod
     def of(cls, inputs: Mapping[str, Any]) -> "Release":
-        """Take checked inputs."""
+        """Build it from validated inputs."""
         return cls(
             **task(inputs),
             accept_quorum_loss=bool(inputs["acceptQuorumLoss"]),
@@ -38,30 +38,30 @@ class Release(Outage):
         )
 
 
-_KINDS: Kinds = {**TASK, "version": str, "schematic": str, "image": str, "staged": bool, "acceptQuorumLoss": bool}
+_TYPES: Kinds = {**TASK, "version": str, "schematic": str, "image": str, "staged": bool, "acceptQuorumLoss": bool}
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong with inputs: property and reason. What is not known yet is right."""
-    yield from mistakes(inputs, _KINDS, "release")
+    """Yield the property and the reason for each invalid input. Unknown values pass."""
+    yield from mistakes(inputs, _TYPES, "Release")
     version, image = inputs.get("version"), inputs.get("image")
     if isinstance(version, str):
         if read_version(version) is None:
-            yield "version", f"{version} is not a version, such as v1.13.9"
+            yield "version", f"{version} is not a version such as v1.13.9"
         elif isinstance(image, str) and not image.endswith(f":{version}"):
-            yield "image", f"{image} is not the installer of {version}"
+            yield "image", f"{image} is not an installer for {version}"
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return what differs from what is on record or was seen by a refresh; settings do not count."""
+    """Return the properties that differ from the state. Upgrade settings are ignored."""
     return [name for name in (*_COMPARED, UNFINISHED) if inputs.get(name) not in (state.get(name), UNKNOWN)]
 
 
 def is_new(state: Mapping[str, Any]) -> bool:
-    """Whether a refresh saw that the machine was reset or installed anew: it is another one, to be configured again."""
+    """Return whether a refresh found the machine reset or reinstalled, so that it must be configured again."""
     return state.get("stage") == MAINTENANCE
 
 
 def path_refusal(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> str:
-    """Return why the machine cannot go from the version on record to the wanted one, empty where it can."""
+    """Return why the stored version cannot be upgraded to the target, or an empty string."""
     return refusal(str(state.get("version", "")), str(inputs.get("version", "")))

@@ -1,4 +1,4 @@
-"""What is to be done next to a machine, from what it says and what is noted on its Node: a table, nothing is asked."""
+"""Pick the next step of a Talos upgrade from the observed state of the node. Makes no calls."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -9,24 +9,30 @@ from talos_stacks.lifecycle.talos_upgrade.spec import Release
 
 
 class Step(Enum):
-    """The next step; the values are for messages."""
+    """A step of the upgrade. The values appear in messages."""
 
     NOTHING = "nothing"
-    WAIT = "wait until it runs"
-    INSTALL = "install beside what runs"
-    """By LifecycleService: from Talos 1.13 on."""
+    WAIT = "wait until the node is ready"
+    INSTALL = "install the new version"
+    """With LifecycleService, from Talos 1.13 on."""
     UPGRADE = "install and reboot in one call"
-    """The only way before it, and where the configuration has kernel arguments."""
-    SETTLE = "wait for the installer that was asked already"
-    REBOOT = "reboot into what is installed"
-    FINISH = "let pods come again"
-    ROLLED_BACK = "say that it came back with what it ran before"
+    """The legacy call: before Talos 1.13, for a staged upgrade, or with extra kernel arguments."""
+    SETTLE = "wait for the installer that was already started"
+    REBOOT = "reboot into the installed version"
+    FINISH = "uncordon"
+    ROLLED_BACK = "report the rollback"
 
 
 @dataclass(frozen=True)
 class Seen:
-    """A machine that answers. ``cordoned``: by this provider; ``lifecycle``: it can install without a reboot, and
-    loses nothing by it. ``can_stage``: its next boot would install a staged upgrade."""
+    """The observed state of a node.
+
+    Attributes:
+        boot: Its boot ID.
+        cordoned: This provider has cordoned its Node.
+        lifecycle: It can install with LifecycleService without losing kernel arguments.
+        can_stage: Its next boot would install a staged upgrade.
+    """
 
     version: str
     schematic: str
@@ -39,45 +45,45 @@ class Seen:
     can_stage: bool = True
 
 
-def next_step(wanted: Release, seen: Seen) -> Step:
-    """Derive the step.
+def next_step(target: Release, observed: Seen) -> Step:
+    """Return the next step.
 
-    An installation that was not booted yet comes first, also of another image: a second one before the reboot would
-    delete the entry that runs, and with it the way back.
+    An installation that has not been booted yet comes first, even if it is of another image. A second installation
+    before the reboot would delete the running boot entry, and with it the option to roll back.
     """
-    marker = seen.marker
-    if marker and marker.boot == seen.boot:
-        return _before_its_reboot(marker, wanted, seen)
-    if seen.stage is not Stage.RUNNING or not seen.ready:
-        if _runs(wanted, seen) and marker is None and not seen.cordoned:
+    marker = observed.marker
+    if marker and marker.boot == observed.boot:
+        return _step_before_reboot(marker, target, observed)
+    if observed.stage is not Stage.RUNNING or not observed.ready:
+        if _runs_target(target, observed) and marker is None and not observed.cordoned:
             return Step.NOTHING
         return Step.WAIT
-    if _runs(wanted, seen):
-        return Step.FINISH if marker or seen.cordoned else Step.NOTHING
-    if marker and marker.image == wanted.image and marker.phase is not Phase.INSTALLING:
+    if _runs_target(target, observed):
+        return Step.FINISH if marker or observed.cordoned else Step.NOTHING
+    if marker and marker.image == target.image and marker.phase is not Phase.INSTALLING:
         return Step.ROLLED_BACK
-    return Step.INSTALL if seen.lifecycle and not is_staged(wanted, seen) else Step.UPGRADE
+    return Step.INSTALL if observed.lifecycle and not is_staged(target, observed) else Step.UPGRADE
 
 
-def is_staged(wanted: Release, seen: Seen) -> bool:
-    """Tell whether the next boot installs the upgrade. A node that cannot do that installs before its reboot."""
-    return wanted.staged and seen.can_stage
+def is_staged(target: Release, observed: Seen) -> bool:
+    """Return whether the upgrade is staged for the next boot. A node that cannot stage installs before its reboot."""
+    return target.staged and observed.can_stage
 
 
-def _before_its_reboot(marker: Marker, wanted: Release, seen: Seen) -> Step:
-    if seen.stage.ends:
+def _step_before_reboot(marker: Marker, target: Release, observed: Seen) -> Step:
+    if observed.stage.ends:
         return Step.WAIT
     match marker.phase:
         case Phase.INSTALLED:
             return Step.REBOOT
         case Phase.INSTALLING:
             return Step.SETTLE
-    if seen.stage is not Stage.RUNNING:
+    if observed.stage is not Stage.RUNNING:
         return Step.WAIT
-    if _runs(wanted, seen):
+    if _runs_target(target, observed):
         return Step.FINISH
     return Step.UPGRADE
 
 
-def _runs(wanted: Release, seen: Seen) -> bool:
-    return (seen.version, seen.schematic) == (wanted.version, wanted.schematic)
+def _runs_target(target: Release, observed: Seen) -> bool:
+    return (observed.version, observed.schematic) == (target.version, target.schematic)

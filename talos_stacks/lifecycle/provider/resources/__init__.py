@@ -1,4 +1,4 @@
-"""The resources of this provider. Each module has one class with the methods of ``shape.Resource``."""
+"""The provider's resources. Each module has one subclass of ``base.Resource``."""
 
 from collections.abc import Mapping
 
@@ -27,12 +27,12 @@ RESOURCES: Mapping[str, Resource] = {
     "talos-lifecycle:index:RotatedSecrets": RotatedSecretsResource(),
     "talos-lifecycle:index:Rotation": RotationResource(),
 }
-"""By type token. A module loads what asks machines when it asks one: a preview asks none."""
+"""The resources by type token. They import the API clients lazily, because a preview needs none."""
 
 
 def resource_of(urn: str) -> Resource:
-    """Return what serves a resource, by the type in its URN. Raises Refused."""
+    """Return the resource implementation for the type in a URN. Raises Refused."""
     token = urn.split("::")[-2].rpartition("$")[2]
     if token not in RESOURCES:
-        raise Refused(f"{token} is no resource of this provider; there are: {', '.join(RESOURCES)}")
+        raise Refused(f"unknown resource type {token}; this provider has: {', '.join(RESOURCES)}")
     return RESOURCES[token]

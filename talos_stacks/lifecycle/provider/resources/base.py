@@ -1,4 +1,4 @@
-"""What every resource of this provider offers, so that the plugin needs no branch."""
+"""The base class of the provider's resources."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -7,18 +7,21 @@ from typing import TYPE_CHECKING, Any
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
 if TYPE_CHECKING:
-    from talos_stacks.clients.talos import Credentials  # a preview goes without
+    from talos_stacks.clients.talos import Credentials  # slow to import, and a preview does not need it
 
 Values = Mapping[str, Any]
-"""Properties as plain values; ``provider.unknown.UNKNOWN`` stands for what a preview does not know yet."""
+"""Properties as plain Python values. ``provider.unknown.UNKNOWN`` marks a value that is unknown in a preview."""
 
 
 @dataclass(frozen=True)
 class Call:
-    """How machines are asked: ``identity`` of os:admin, and ``report`` takes lines of progress for people.
+    """The context of one resource operation.
 
-    ``keys`` has the ``accessKey`` and the ``secretKey`` of a cloud, where the provider was given them.
-    ``cloud`` says who asks OpenStack about servers that this program did not make, where there may be any.
+    Attributes:
+        identity: Returns the os:admin credentials.
+        report: Shows a progress message to the user.
+        keys: A cloud's ``accessKey`` and ``secretKey``, if the provider has them.
+        cloud: The OpenStack configuration for stopping kubeadm servers, if there is one.
     """
 
     identity: Callable[[], "Credentials"]
@@ -28,54 +31,53 @@ class Call:
 
     @property
     def credentials(self) -> "Credentials":
-        """The identity in the provider's configuration. Raises Refused where it has none."""
+        """The Talos credentials from the provider configuration. Raises Refused if there are none."""
         return self.identity()
 
 
 class Resource:
-    """One resource. All but ``failures``, ``diff`` and ``planned`` ask machines, and may be cancelled at any moment.
+    """A resource type. The async methods may contact nodes, and may be canceled at any time. All raise Refused.
 
-    ``state`` is what is on record: the inputs of before, and what was returned then. Create, update and read return
-    what is put on record beside the inputs or the state; None takes a property away. All raise Refused. What a
-    resource does not define asks nobody, and changes nothing but the record.
+    ``state`` has the previous inputs and outputs. Create, update and read return the outputs to store on top of the
+    inputs or the state, where None removes a property. The default implementations only change the Pulumi state.
     """
 
     def failures(self, inputs: Values) -> Iterable[tuple[str, str]]:
-        """Say what is wrong with inputs: property and reason. What is not known yet is right."""
+        """Return the property and the reason for each invalid input. Unknown values pass."""
         return ()
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Say what changes, from the record alone."""
+        """Compare the inputs with the state, without contacting any node."""
         raise NotImplementedError
 
     def planned(self, state: Values, inputs: Values) -> Values:
-        """Return what a preview shows beside the inputs; what is not among it is unknown until it is made."""
+        """Return the outputs that a preview shows. All other outputs are unknown until the update."""
         return {}
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        """Adopt what is there, or make what is wanted."""
+        """Create the resource, or adopt what already exists."""
         return await self.update({}, inputs, call)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Bring what is there to what is wanted, wherever an earlier run left it."""
+        """Bring the resource to the desired state, resuming an interrupted update if there was one."""
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say what is there. What does not answer is unknown, and keeps what is on record.
+        """Return the live state. Whatever is unreachable keeps its stored state.
 
-        Here the inputs of the last run lie over the record, which ``state["outputs"]`` has alone.
+        ``state`` has the last inputs on top of the stored outputs, and ``state["outputs"]`` has only the outputs.
         """
         return {}
 
     async def delete(self, state: Values, call: Call) -> None:
-        """End it, wherever an earlier run left it."""
+        """Delete the resource, resuming an interrupted deletion if there was one."""
 
 
-def difference(found: Sequence[str], kind: PropertyDiffKind = PropertyDiffKind.UPDATE) -> DiffResponse:
-    """Say that these properties differ; any other ``kind`` than an update has the resource made anew."""
+def difference(properties: Sequence[str], kind: PropertyDiffKind = PropertyDiffKind.UPDATE) -> DiffResponse:
+    """Return a diff of these properties. Any ``kind`` other than UPDATE replaces the resource."""
     return DiffResponse(
-        changes=bool(found),
-        replaces=[] if kind is PropertyDiffKind.UPDATE else list(found),
-        diffs=list(found),
-        detailed_diff={name: PropertyDiff(kind, input_diff=False) for name in found},
+        changes=bool(properties),
+        replaces=[] if kind is PropertyDiffKind.UPDATE else list(properties),
+        diffs=list(properties),
+        detailed_diff={name: PropertyDiff(kind, input_diff=False) for name in properties},
     )

@@ -1,30 +1,30 @@
-"""The end of a machine of a kubeadm cluster as a resource: create lets it go."""
+"""The Departure resource, whose creation removes one machine of a kubeadm cluster."""
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
-from talos_stacks.lifecycle.kubeadm_removal import spec as departure
+from talos_stacks.lifecycle.kubeadm_removal import spec
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, Departure
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 
 class DepartureResource(Resource):
-    """A machine that has gone. What is on record is that it went: other settings change nothing."""
+    """Records that a kubeadm machine was removed. Changing its inputs afterwards has no effect."""
 
-    failures = staticmethod(departure.failures)
+    failures = staticmethod(spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Let it go once more where a refresh saw it back."""
+        """Replace the resource, which repeats the removal, if a refresh found the machine running again."""
         return difference([BACK] if state.get(BACK) else [], PropertyDiffKind.UPDATE_REPLACE)
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        """Let it go, from wherever it is."""
+        """Remove the machine, or resume its removal."""
         from talos_stacks.lifecycle.kubeadm_removal.run import depart
 
         await depart(Departure.of(inputs), call.credentials, call.report, call.cloud)
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say whether somebody has started it again."""
+        """Detect whether the machine was started again."""
         from talos_stacks.lifecycle.kubeadm_removal.run import is_back
 
         back = await is_back(Departure.of(state), call.credentials)

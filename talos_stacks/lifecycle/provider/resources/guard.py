@@ -1,32 +1,32 @@
-"""What goes before a foundation as a resource: to delete it, or take a part from it, is to ask who stands there."""
+"""The Guard resource, which blocks deleting a foundation while a cluster uses its network."""
 
 from pulumi.provider.experimental.provider import DiffResponse
 
-from talos_stacks.lifecycle.foundation_guard import spec as guard
+from talos_stacks.lifecycle.foundation_guard import spec
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 
 class GuardResource(Resource):
-    """What of a foundation a cluster needs. It depends on all parts of it, so it is the first that is asked."""
+    """Holds a foundation's network and gateway. It depends on the whole foundation, so it is deleted first."""
 
-    failures = staticmethod(guard.failures)
+    failures = staticmethod(spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Say what is another one, or gone, or new."""
-        return difference(guard.changed(state, inputs))
+        """Report a network or gateway that was added, replaced or removed."""
+        return difference(spec.changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Refuse where a cluster would lose what it needs: the engine deletes that at the end of the run."""
-        if any(state.get(name) for name in guard.changed(state, inputs)):
-            await _ask(state, call)
+        """Fail if a cluster would lose its network or gateway, which Pulumi deletes at the end of the update."""
+        if any(state.get(name) for name in spec.changed(state, inputs)):
+            await _require_unused(state, call)
         return {}
 
     async def delete(self, state: Values, call: Call) -> None:
-        """Refuse where a cluster has addresses."""
-        await _ask(state, call)
+        """Fail if a cluster has addresses in the network."""
+        await _require_unused(state, call)
 
 
-async def _ask(state: Values, call: Call) -> None:
+async def _require_unused(state: Values, call: Call) -> None:
     from talos_stacks.lifecycle.foundation_guard.check import nobody_stands_on
 
     await nobody_stands_on(state["network"], call.keys)

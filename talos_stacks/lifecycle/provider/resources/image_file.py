@@ -1,29 +1,29 @@
-"""The file of a boot image in a bucket as a resource: create uploads it, delete takes it away."""
+"""The ImageFile resource, a boot image in a bucket."""
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
-from talos_stacks.lifecycle.images import spec as image_file
+from talos_stacks.lifecycle.images import spec
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 
 class ImageFileResource(Resource):
-    """A file that is whole. It never changes: another image is another file."""
+    """A completely uploaded image. It is never updated, because a different image has a different key."""
 
-    failures = staticmethod(image_file.failures)
+    failures = staticmethod(spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Make it anew in another place."""
-        return difference(image_file.moved(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
+        """Replace the file if its location changes."""
+        return difference(spec.moved(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        """Upload it, unless it is there."""
+        """Upload the image, unless the bucket already has it."""
         from talos_stacks.lifecycle.images.upload import upload
 
         return {"checksum": await upload(ImageFile.of(inputs), call.keys, call.report)}
 
     async def delete(self, state: Values, call: Call) -> None:
-        """Take it away."""
+        """Delete the image from the bucket."""
         from talos_stacks.lifecycle.images.upload import remove
 
         await remove(ImageFile.of(state), call.keys)

@@ -1,48 +1,48 @@
-"""The bootstrap manifests as a resource: create and update bring Kubernetes to them, delete leaves it as it is."""
+"""The Manifests resource, which syncs the bootstrap manifests to Kubernetes. Deleting it deletes no objects."""
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
-from talos_stacks.lifecycle.manifests import spec as manifests
+from talos_stacks.lifecycle.manifests import spec
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values
 
-_KINDS = {
-    manifests.ADDED: PropertyDiffKind.ADD,
-    manifests.CHANGED: PropertyDiffKind.UPDATE,
-    manifests.REMOVED: PropertyDiffKind.DELETE,
+_DIFF_KINDS = {
+    spec.ADDED: PropertyDiffKind.ADD,
+    spec.CHANGED: PropertyDiffKind.UPDATE,
+    spec.REMOVED: PropertyDiffKind.DELETE,
 }
 
 
 class ManifestsResource(Resource):
-    """The objects that Talos makes in Kubernetes, as the control planes list them.
+    """The objects in Talos's bootstrap manifests.
 
-    On record is ``drift`` too: what a refresh or the first run saw that the next update changes, by object.
+    The ``drift`` output lists, by object, what a refresh or the creation found for the next update to change.
     """
 
-    failures = staticmethod(manifests.failures)
+    failures = staticmethod(spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Say which manifests change, from what is on record or was seen."""
-        found = manifests.changed(state, inputs)
-        kinds = {place: PropertyDiff(_KINDS[how], input_diff=False) for place, how in found.items()}
-        diffs = list(dict.fromkeys(place.partition("[")[0] for place in found))
-        return DiffResponse(changes=bool(found), diffs=diffs, detailed_diff=kinds)
+        """Report each changed manifest, and any stored drift."""
+        changes = spec.changed(state, inputs)
+        kinds = {path: PropertyDiff(_DIFF_KINDS[change], input_diff=False) for path, change in changes.items()}
+        diffs = list(dict.fromkeys(path.partition("[")[0] for path in changes))
+        return DiffResponse(changes=bool(changes), diffs=diffs, detailed_diff=kinds)
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        """Bring a living cluster to them and delete nothing yet; machines make them in a new one."""
-        return await self._bring(inputs, call, prunes=False) if inputs["living"] else {}
+        """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""
+        return await self._sync(inputs, call, prunes=False) if inputs["living"] else {}
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Bring the cluster to them, and delete what is in none any more."""
-        return await self._bring(inputs, call, prunes=True)
+        """Sync the manifests, and prune the objects that none of them has anymore."""
+        return await self._sync(inputs, call, prunes=True)
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say which objects are not as the machines list them; where nobody answers, what is on record stays."""
-        from talos_stacks.lifecycle.provider import refresh as refreshing
+        """Detect drift. If the cluster is unreachable, the stored drift stays."""
+        from talos_stacks.lifecycle.provider import refresh
 
-        return await refreshing.manifests(Manifests.of(state), call.credentials)
+        return await refresh.manifests(Manifests.of(state), call.credentials)
 
-    async def _bring(self, inputs: Values, call: Call, *, prunes: bool) -> Values:
+    async def _sync(self, inputs: Values, call: Call, *, prunes: bool) -> Values:
         from talos_stacks.lifecycle.manifests.run import bring
 
         return {"drift": await bring(Manifests.of(inputs), call.credentials, call.report, prunes=prunes) or None}

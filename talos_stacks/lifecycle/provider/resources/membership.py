@@ -1,68 +1,68 @@
-"""The membership of a machine as a resource: delete ends it, create takes the machine as it is."""
+"""The Membership resource, whose deletion removes a node from the cluster."""
 
 from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
-from talos_stacks.lifecycle.node_removal import spec as membership
+from talos_stacks.lifecycle.node_removal import spec
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 
 class MembershipResource(Resource):
-    """A machine of a cluster. Its configuration makes it one, so create and update ask nothing.
+    """A node's membership. The node joins through its machine config, so create and update make no calls.
 
-    Owns what this run knows, and the record of a node that leaves does not: which node each address is for, because it
-    may have left its machine to another one, and which control planes there are, because others may have come.
+    The state of a removed node is out of date: its machine may have a new name, and new control planes may have joined.
+    So this object remembers the names and control planes from the other nodes' inputs in the current update.
     """
 
-    failures = staticmethod(membership.failures)
+    failures = staticmethod(spec.failures)
 
     def __init__(self) -> None:
-        """Know of no node yet: the engine asks for the difference, or to create, before it deletes."""
+        """Pulumi diffs or creates the remaining nodes before it deletes any, which fills these in."""
         self._node_at: dict[str, str] = {}
         self._control_planes: list[dict[str, Any]] = []
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Replace what a refresh saw ended, the old one first: what is left of it goes before it joins anew."""
+        """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
         self._remember(inputs)
-        found = difference(membership.ended(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
-        found.delete_before_replace = True
-        return found
+        result = difference(spec.ended(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
+        result.delete_before_replace = True
+        return result
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        """Take the machine as it is."""
+        """Only remember the node."""
         self._remember(inputs)
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Say whether it waits for a configuration, went back to kubeadm, or was removed from etcd."""
-        from talos_stacks.lifecycle.provider import refresh as refreshing
+        """Detect whether the node is in maintenance mode, was reverted to kubeadm, or was removed from etcd."""
+        from talos_stacks.lifecycle.provider import refresh
 
-        found = await refreshing.membership(Membership.of(state), call.credentials)
-        return {} if found is None else {"stage": None, "etcd": None, **found}
+        result = await refresh.membership(Membership.of(state), call.credentials)
+        return {} if result is None else {"stage": None, "etcd": None, **result}
 
     async def delete(self, state: Values, call: Call) -> None:
-        """End the membership: pods away, out of etcd, reset, Node deleted; of a renamed machine only the Node."""
+        """Remove the node from the cluster. If its machine was only renamed, delete just the old Node."""
         from talos_stacks.lifecycle.node_removal.run import end, end_name
 
-        given = Membership.of({**state, "controlPlanes": self._there(state["controlPlanes"])})
-        if self._node_at.get(given.machine.address, given.machine.name) != given.machine.name:
-            await end_name(given, call.credentials, call.report)
+        membership = Membership.of({**state, "controlPlanes": self._merge_control_planes(state["controlPlanes"])})
+        if self._node_at.get(membership.machine.address, membership.machine.name) != membership.machine.name:
+            await end_name(membership, call.credentials, call.report)
         else:
-            await end(given, call.credentials, call.report)
+            await end(membership, call.credentials, call.report)
 
     def _remember(self, inputs: Values) -> None:
         self._node_at[str(inputs.get("address"))] = str(inputs.get("node"))
-        if isinstance(planes := inputs.get("controlPlanes"), list):
-            self._control_planes = planes
+        if isinstance(control_planes := inputs.get("controlPlanes"), list):
+            self._control_planes = control_planes
 
-    def _there(self, recorded: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        """Return the control planes of now, and those of the last run that may be leaving too.
+    def _merge_control_planes(self, recorded: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Return the current control planes, plus the stored ones, which may also be being removed.
 
-        Those of a kubeadm cluster have gone when this run does not know them any more.
+        Stored kubeadm control planes that the current update no longer has are gone.
         """
         if not self._control_planes:
             return recorded
-        earlier = (each for each in recorded if not each.get("kubeadm"))
-        return [*{each["address"]: each for each in (*earlier, *self._control_planes)}.values()]
+        earlier = (node for node in recorded if not node.get("kubeadm"))
+        return [*{node["address"]: node for node in (*earlier, *self._control_planes)}.values()]

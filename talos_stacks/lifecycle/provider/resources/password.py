@@ -1,4 +1,4 @@
-"""A password as a resource: it is on record before anybody has it, so a run that was killed goes on with the same."""
+"""The Password resource. The password is stored before it is used, so an interrupted update reuses it."""
 
 import secrets
 import string
@@ -11,28 +11,28 @@ from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Value
 
 _LENGTH = 32
 _SPECIAL = "!*"
-"""They mean nothing in a URL."""
+"""Special characters that need no escaping in a URL."""
 _SETS = (string.ascii_lowercase, string.ascii_uppercase, string.digits, _SPECIAL)
-"""Scaleway wants one of each in the password of a database."""
+"""Scaleway requires one character of each class in a database password."""
 
 
 class PasswordResource(Resource):
-    """The password of the version that is wanted, as ``value``."""
+    """A random password in the ``value`` output, which changes with the ``version`` input."""
 
     failures = staticmethod(partial(mistakes, kinds={"version": int}, resource="Password"))
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Make another one for another version."""
+        """Report a change if the version differs."""
         return difference(["version"] if state.get("version") != inputs.get("version") else [])
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Make one."""
+        """Generate a new password."""
         return {"value": new_password()}
 
 
 def new_password() -> str:
-    """Return a new one."""
+    """Return a random password with a character of each class."""
     rest = string.ascii_letters + string.digits
-    found = [secrets.choice(each) for each in (*_SETS, *[rest] * (_LENGTH - len(_SETS)))]
-    secrets.SystemRandom().shuffle(found)
-    return "".join(found)
+    characters = [secrets.choice(alphabet) for alphabet in (*_SETS, *[rest] * (_LENGTH - len(_SETS)))]
+    secrets.SystemRandom().shuffle(characters)
+    return "".join(characters)

@@ -1,4 +1,4 @@
-"""The rotation of a cluster's secrets as a resource: create and update bring all machines to the newest ones."""
+"""The Rotation resource, which rolls the newest CAs and bootstrap token out to all nodes."""
 
 from collections.abc import Iterable, Iterator
 
@@ -10,28 +10,25 @@ from talos_stacks.lifecycle.rotation.spec import changed
 
 
 class RotationResource(Resource):
-    """Which of the rotated secrets all machines have.
-
-    It is on record when the last machine has them: until then the next run goes on.
-    """
+    """The rotations that all nodes have completed. Until the last node has, the next update resumes the rollout."""
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Say what the machines do not have yet."""
+        """Report the rotations that the nodes have not completed."""
         return difference(changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Take the steps that are left."""
+        """Run the remaining steps of the rotation."""
         from talos_stacks.lifecycle.rotation.ca import rotate
         from talos_stacks.lifecycle.rotation.generate import Authorities
 
-        planes, workers = (list(_machines(inputs[kind])) for kind in ("controlPlanes", "workers"))
-        if planes:
-            leaving = {each["node"] for each in (*inputs["controlPlanes"], *inputs["workers"]) if each["leaves"]}
-            tokens = inputs.get("tokens") or ()  # one made before tokens could be rotated has none
+        control_planes, workers = (list(_machines(inputs[kind])) for kind in ("controlPlanes", "workers"))
+        if control_planes:
+            leaving = {node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]}
+            tokens = inputs.get("tokens") or ()  # absent in states from before token rotation existed
             timeout = float(inputs["timeout"])
-            await rotate(Authorities.of(inputs), tokens, planes, workers, timeout, call.report, leaving=leaving)
+            await rotate(Authorities.of(inputs), tokens, control_planes, workers, timeout, call.report, leaving=leaving)
         return {}
 
 
 def _machines(listed: Iterable[Values]) -> Iterator[Machine]:
-    return (Machine(each["node"], each["address"]) for each in listed)
+    return (Machine(node["node"], node["address"]) for node in listed)
