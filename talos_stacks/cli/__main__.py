@@ -1,20 +1,20 @@
-"""`talos-stacks`, and `python -m talos_stacks.cli`."""
+"""Entry point of `talos-stacks` and `python -m talos_stacks.cli`."""
 
 import gc
 import sys
 
-from talos_stacks.pulumi_cli import entrypoint as entry
+from talos_stacks.pulumi_cli import entrypoint
 
 
 def main() -> int:
-    """Run the command that the arguments name and return its exit code."""
-    code = entry.run(_load)
-    gc.freeze()  # or Python would look through all objects several times before it ends
+    """Run the command given on the command line and return its exit code."""
+    code = entrypoint.run(_load)
+    gc.freeze()  # skip the garbage collections that Python runs at exit
     return code
 
 
-def _load() -> entry.Command:
-    # Values of many nodes live long and form no cycles: looking for some takes a tenth of the time.
+def _load() -> entrypoint.Command:
+    # Node data is long-lived and has no cycles, so searching for cycles would waste a tenth of the run time.
     gc.freeze()
     gc.set_threshold(1_000_000)
     from talos_stacks.cli import main

@@ -1,4 +1,4 @@
-"""`talos-stacks access`: a talosconfig of an operator's own, with one role and a short life."""
+"""`talos-stacks access`: issue a short-lived talosconfig with a single role."""
 
 import argparse
 import getpass
@@ -12,22 +12,26 @@ from pathlib import Path
 from talos_stacks.cli import audit, state
 from talos_stacks.cli.cluster_context import topology_of
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, node_option, one, output_option, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, node_option, one, output_option, stack_option
 from talos_stacks.cli.terminal import say, say_json
-from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.client import PORT
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, Identity, identity
 from talos_stacks.topology import Topology
 
-SHORTEST, LONGEST = timedelta(minutes=1), timedelta(days=7)
+MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
 STDOUT = "-"
 _UNITS = {"m": "minutes", "h": "hours", "d": "days"}
-_ABOUT = """Makes a talosconfig for an operator. Its certificate has one Talos role and expires by itself: nothing can
-revoke it earlier, short of replacing the cluster's CA. It is signed with the CA in the stack's state, which the engine
-decrypts into memory; the talosconfig is not stored unless --out says where. Each one is logged as a line in
-audit.jsonl, with the certificate's serial number and fingerprint and no secret. JSON is that line, with the
-talosconfig as text, or with the file it is in."""
+_ABOUT = """Issue a talosconfig for an operator. Its certificate has one Talos role and expires on its own. The only
+way to revoke it earlier is to rotate the Talos CA. It is signed with the CA in the Pulumi state,
+which is decrypted in memory. The talosconfig goes to stdout unless you pass --out.
+
+Each certificate is logged in talos-stacks/audit.jsonl under $XDG_STATE_HOME (default:
+~/.local/state) with its user, role, nodes, lifetime, serial number and fingerprint, but no secret.
+If the log cannot be written, nothing is issued.
+
+JSON output is the log entry, plus the talosconfig or the name of its file."""
 _EPILOG = """examples:
   talos-stacks access --stack homelab --out reader.yaml
   talosctl --talosconfig reader.yaml version
@@ -36,81 +40,95 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
+    """Register the command."""
     parser = command(
         parsers,
         "access",
         run,
-        summary="make a short-lived talosconfig with one role",
+        summary="issue a short-lived talosconfig with one role",
         about=_ABOUT,
         epilog=_EPILOG,
     )
-    stack_option(parser, "PULUMI_STACK, else lab")
+    stack_option(parser, SINGLE_STACK)
     node_option(parser)
-    parser.add_argument("--role", choices=ROLES, default="os:reader", help="default: os:reader")
+    parser.add_argument("--role", choices=ROLES, default="os:reader", help="the Talos role (default: os:reader)")
     parser.add_argument(
-        "--lifetime", type=lifetime, default="8h", metavar="TIME", help="such as 30m, 8h or 2d, at most 7d; default: 8h"
+        "--lifetime",
+        type=parse_lifetime,
+        default="8h",
+        metavar="TIME",
+        help="how long the certificate is valid, such as 30m, 8h or 2d; at most 7d (default: 8h)",
     )
-    parser.add_argument("--user", metavar="NAME", help="who gets it, for the audit (default: your account)")
-    parser.add_argument("--out", metavar="FILE", default=STDOUT, help="a new file, readable by you alone; default: -")
-    parser.add_argument("--force", action="store_true", help="replace FILE if it is there")
+    parser.add_argument("--user", metavar="NAME", help="the recipient, for the audit log (default: your user name)")
+    parser.add_argument(
+        "--out", metavar="FILE", default=STDOUT, help="write to a new file that only you can read (default: stdout)"
+    )
+    parser.add_argument("--force", action="store_true", help="overwrite FILE if it exists")
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Sign, note, and hand out, in this order."""
+    """Sign the certificate, log it, and only then hand it out."""
     stack = one(options)
     topology = topology_of(stack)
     nodes = _addresses(topology, options.node)
-    account = _account()
+    account = _user_name()
     if not (options.user or account):
-        raise CliError("your account has no name here; say who gets it with --user")
+        raise CliError("cannot determine your user name; name the recipient with --user")
     if options.out != STDOUT:
         _check_target(Path(options.out), force=options.force)
-    known = state.read(stack)
-    if "talos" in known.rotating:
-        raise CliError(f"{stack.name}: its Talos CA is being rotated; end that first: `make up STACK={stack.name}`")
-    ca = known.bundle.os
+    stack_state = state.read(stack)
+    if "talos" in stack_state.rotating:
+        raise CliError(
+            f"{stack.name}: the Talos CA is being rotated; finish that first with `make up STACK={stack.name}`"
+        )
+    ca = stack_state.bundle.os
     try:
         issued = identity(ca, options.role, options.lifetime)
     except ValueError as error:
         raise CliError(f"{stack.name}: {error}") from None
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
-    endpoints = [ways.known(str(each), PORT) or str(each) for each in topology.talosconfig_endpoints]
-    entry = _entry(options, stack.name, topology, issued, account)
-    noted = audit.note(entry)
+    endpoints = [
+        address_map.stack_state(str(address), PORT) or str(address) for address in topology.talosconfig_endpoints
+    ]
+    entry = _audit_entry(options, stack.name, topology, issued, account)
+    audit_log = audit.note(entry)
     text = talosconfig(context, ca.crt, issued.pair, endpoints, nodes)
     if options.out != STDOUT:
         _write(text, Path(options.out), force=options.force)
     if options.output == "json":
-        say_json({**entry, "audit": str(noted), "talosconfig": text if options.out == STDOUT else options.out})
+        say_json({**entry, "audit": str(audit_log), "talosconfig": text if options.out == STDOUT else options.out})
     elif options.out == STDOUT:
         say(text.removesuffix("\n"))
-    sys.stderr.write(f"{options.role} of {topology.name} until {issued.until:%Y-%m-%d %H:%M} UTC, noted in {noted}\n")
+    sys.stderr.write(
+        f"{options.role} of {topology.name} until {issued.until:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
+    )
     return 0
 
 
-def lifetime(text: str) -> timedelta:
-    """Return the time in `30m`, `8h` or `2d`; raises ArgumentTypeError outside of a minute to seven days."""
-    found = re.fullmatch(r"([1-9][0-9]{0,5})([mhd])", text)
-    if not found:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a lifetime: write it as 30m, 8h or 2d")
-    span = timedelta(**{_UNITS[found[2]]: int(found[1])})
-    if not SHORTEST <= span <= LONGEST:
-        raise argparse.ArgumentTypeError(f"{text} is longer than 7d: issue another one when this one has expired")
-    return span
+def parse_lifetime(text: str) -> timedelta:
+    """Parse `30m`, `8h` or `2d`. Raises ArgumentTypeError unless it is between one minute and seven days."""
+    match = re.fullmatch(r"([1-9][0-9]{0,5})([mhd])", text)
+    if not match:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid lifetime; use a value such as 30m, 8h or 2d")
+    lifetime = timedelta(**{_UNITS[match[2]]: int(match[1])})
+    if not MIN_LIFETIME <= lifetime <= MAX_LIFETIME:
+        raise argparse.ArgumentTypeError(f"{text} is longer than 7d; issue a new talosconfig when this one expires")
+    return lifetime
 
 
 def _addresses(topology: Topology, names: Sequence[str]) -> list[str]:
-    """Return the addresses of the nodes of these names, of all without any."""
-    known = {node.name: str(node.address) for node in topology.nodes}
-    strangers = [name for name in names if name not in known]
-    if strangers:
-        raise CliError(f"there is no node {strangers[0]} in {topology.name}; there are: {', '.join(known)}")
-    return [known[name] for name in dict.fromkeys(names)] or [str(each) for each in topology.talosconfig_nodes]
+    """Return the addresses of the named nodes, or of all nodes if none is named."""
+    addresses = {node.name: str(node.address) for node in topology.nodes}
+    unknown = [name for name in names if name not in addresses]
+    if unknown:
+        raise CliError(f"there is no node {unknown[0]} in {topology.name}; available nodes: {', '.join(addresses)}")
+    return [addresses[name] for name in dict.fromkeys(names)] or [
+        str(address) for address in topology.talosconfig_nodes
+    ]
 
 
-def _entry(
+def _audit_entry(
     options: argparse.Namespace, stack: str, topology: Topology, issued: Identity, account: str
 ) -> dict[str, object]:
     return {
@@ -128,30 +146,30 @@ def _entry(
     }
 
 
-def _account() -> str:
+def _user_name() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, ImportError, OSError):  # a container's user that no table names
+    except (KeyError, ImportError, OSError):  # for example, a container user without a passwd entry
         return ""
 
 
 def _check_target(path: Path, *, force: bool) -> None:
     if path.is_dir() or not path.absolute().parent.is_dir():
-        raise CliError(f"{path} cannot be written: {'it is a folder' if path.is_dir() else 'its folder is missing'}")
+        raise CliError(f"cannot write {path}: {'it is a directory' if path.is_dir() else 'its directory is missing'}")
     if path.exists() and not force:
-        raise CliError(_there(path))
+        raise CliError(_exists_message(path))
 
 
 def _write(text: str, out: Path, *, force: bool) -> None:
     if force:
-        out.unlink(missing_ok=True)  # a new file, so that neither its rights nor a link of before counts
+        out.unlink(missing_ok=True)  # do not inherit the old file's permissions or follow a symlink
     try:
         descriptor = os.open(out, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     except FileExistsError:
-        raise CliError(_there(out)) from None
-    with os.fdopen(descriptor, "w") as opened:
-        opened.write(text)
+        raise CliError(_exists_message(out)) from None
+    with os.fdopen(descriptor, "w") as file:
+        file.write(text)
 
 
-def _there(path: Path) -> str:
-    return f"{path} already exists; name another file, or replace it with --force"
+def _exists_message(path: Path) -> str:
+    return f"{path} already exists; choose another file, or overwrite it with --force"

@@ -1,66 +1,68 @@
-"""What shows only where all stacks are looked at together: patches for none of them, and machines that two claim."""
+"""Checks across all stacks of a project: patches that no stack uses, and machines that two stacks claim."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import combinations
 from pathlib import Path
 
-from talos_stacks.findings import NOTHING, Finding, Place, path_of
+from talos_stacks.findings import NOTHING, Finding, Place, join_names, path_of
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.layers import check_copies, check_names, files, levels
 from talos_stacks.machineconfig.model import in_patches
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
-_ASKS_WHO = re.compile(r"\.data\b|\b(?:node|cluster)\.(?:name|zone|image|address)\s*(?:[=!]=|\.|\b(?:not\s+)?in\b)")
-"""In a template: it looks at free values, or compares a name. Any other one is empty because an option is not set."""
+_TARGETS_NODES = re.compile(
+    r"\.data\b|\b(?:node|cluster)\.(?:name|zone|image|address)\s*(?:[=!]=|\.|\b(?:not\s+)?in\b)"
+)
+"""Matches a template that reads user data or compares a name. Other templates are empty when an option is unset."""
 
 
-def shared(found: Iterable[Iterable[Finding]]) -> tuple[Finding, ...]:
-    """What several stacks find and no node's own: stray files among the patches, which is the same for all."""
+def shared(findings_by_stack: Iterable[Iterable[Finding]]) -> tuple[Finding, ...]:
+    """Return the findings about files in patches/ that several stacks report and that concern no single node."""
     count: dict[Finding, int] = {}
-    for each in found:
-        for finding in each:
+    for findings in findings_by_stack:
+        for finding in findings:
             if finding.place.file.startswith(in_patches("")) and not finding.place.nodes:
                 count[finding] = count.get(finding, 0) + 1
     return tuple(finding for finding, stacks in count.items() if stacks > 1)
 
 
 def of_no_stack(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
-    """What lies in patches/ for nodes and zones of no stack; not known where some stack is refused."""
-    known = [plan.topology for plan in plans.values() if plan is not None]
-    if len(known) == len(plans):
-        yield from check_names(root, known)
+    """Report patches for nodes and zones that no stack has. Skipped if any stack is invalid."""
+    topologies = [plan.topology for plan in plans.values() if plan is not None]
+    if len(topologies) == len(plans):
+        yield from check_names(root, topologies)
 
 
 def doubts(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
-    """What is allowed and worth a second look; stacks that are refused, which have no plan, claim nothing."""
-    known = {name: plan for name, plan in plans.items() if plan is not None}
-    topologies = {name: plan.topology for name, plan in known.items()}
-    yield from _claimed_twice(topologies)
+    """Report warnings across stacks. Invalid stacks have no plan and are left out."""
+    valid = {name: plan for name, plan in plans.items() if plan is not None}
+    topologies = {name: plan.topology for name, plan in valid.items()}
+    yield from _duplicate_claims(topologies)
     for topology in topologies.values():
         yield from check_copies(root, topology, topologies.values())
-    if len(known) == len(plans):
-        yield from _never_used(known.values(), root)
+    if len(valid) == len(plans):
+        yield from _always_empty_patches(valid.values(), root)
 
 
-def _claimed_twice(topologies: Mapping[str, Topology]) -> Iterator[Finding]:
-    """Machines and names that two stacks claim. Networks of one range may be two, so nobody is refused for it."""
+def _duplicate_claims(topologies: Mapping[str, Topology]) -> Iterator[Finding]:
+    """Report machines and names that two stacks claim. These are warnings, as separate networks may share a range."""
     for (one, first), (other, second) in combinations(topologies.items(), 2):
-        where = f"in {one} and in {other}"
+        stacks = f"both {one} and {other}"
         if first.name == second.name:
             yield Finding.at(
-                ("name",), first.name, f"is the cluster's name {where}", "give each cluster a name of its own"
+                ("name",), first.name, f"is the cluster name in {stacks}", "give each cluster its own name"
             )
-        unless = "correct one of them, unless these are two networks"
-        yield from _both("nodes.address", f"both {where}", unless, _addresses(first), _addresses(second))
-        ours, theirs = (PLATFORMS[each.platform.kind].claims(each) for each in (first, second))
+        hint = "change one of them, unless the networks are separate"
+        yield from _overlap("nodes.address", f"used in {stacks}", hint, _addresses(first), _addresses(second))
+        ours, theirs = (PLATFORMS[topology.platform.kind].claims(topology) for topology in (first, second))
         for path in ours.keys() & theirs.keys():
-            yield from _both(path, f"both {where}", "give each machine one of its own", ours[path], theirs[path])
+            yield from _overlap(path, f"used in {stacks}", "give each machine its own", ours[path], theirs[path])
 
 
-def _never_used(plans: Collection[Plan], root: Path) -> Iterator[Finding]:
-    """Patches that some node gets and that are empty for every one; not known where some node has none."""
+def _always_empty_patches(plans: Collection[Plan], root: Path) -> Iterator[Finding]:
+    """Report patches that apply to some node but render empty for all. Skipped if any plan is incomplete."""
     if not all(plan.is_complete for plan in plans):
         return
     used = {patch.source for plan in plans for patches in plan.patches.values() for patch in patches}
@@ -68,22 +70,20 @@ def _never_used(plans: Collection[Plan], root: Path) -> Iterator[Finding]:
     for folder in sorted(folders):
         for path in files(root, folder):
             source = path.relative_to(root).as_posix()
-            if source not in used and _is_meant_for_somebody(path):
-                cure = "correct what it asks for, give the data in a stack file, or take it out"
+            if source not in used and _should_have_output(path):
+                cure = "correct its condition, add the data to a stack file, or remove the patch"
                 yield Finding(Place(in_patches(source)), "is empty for every node of every stack", cure)
 
 
-def _is_meant_for_somebody(path: Path) -> bool:
-    return path.suffix != ".j2" or _ASKS_WHO.search(path.read_text(encoding="utf-8-sig")) is not None
+def _should_have_output(path: Path) -> bool:
+    return path.suffix != ".j2" or _TARGETS_NODES.search(path.read_text(encoding="utf-8-sig")) is not None
 
 
-def _both(path: str, message: str, cure: str, mine: Sequence[str], theirs: Sequence[str]) -> Iterator[Finding]:
-    both = [each for each in mine if each in theirs]
-    if both:
-        more = f" and {len(both) - 1} more" if len(both) > 1 else ""
-        yield Finding.at(path_of(path), NOTHING, f"{both[0]}{more} {message}", cure)
+def _overlap(path: str, message: str, cure: str, ours: Sequence[str], theirs: Sequence[str]) -> Iterator[Finding]:
+    if common := [value for value in ours if value in theirs]:
+        yield Finding.at(path_of(path), NOTHING, f"{join_names(common, limit=1)} {message}", cure)
 
 
 def _addresses(topology: Topology) -> list[str]:
-    own = (address for node in topology.nodes for address in node.addresses)
-    return [str(address) for address in (*own, *topology.network.vips)]
+    node_addresses = (address for node in topology.nodes for address in node.addresses)
+    return [str(address) for address in (*node_addresses, *topology.network.vips)]

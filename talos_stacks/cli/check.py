@@ -1,4 +1,4 @@
-"""`talos-stacks check`: everything that is wrong with stacks, without an engine, credentials or a network."""
+"""`talos-stacks check`: validate stacks without Pulumi, credentials or network access."""
 
 import argparse
 from collections.abc import Iterable, Iterator
@@ -12,7 +12,7 @@ from talos_stacks.cli.keys import key_faults, key_warnings, missing_secrets
 from talos_stacks.cli.options import Parsers, command, names, output_option, project, stack_option
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.terminal import paint, say, say_json, warn
-from talos_stacks.findings import Finding, written
+from talos_stacks.findings import Finding, plural, written
 from talos_stacks.lifecycle.snapshots.settings import not_recipients
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
@@ -20,16 +20,26 @@ from talos_stacks.migration.kubeadm.preflight_inputs import not_carried, preflig
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.topology.stackfile import StackFileError
 
-_ABOUT = """Check stacks as a preview does, but from their files alone: the stack file, the rendered patches of all
-nodes and their final configurations. Everything that is wrong is said at once, each with the file and line, the node,
-the value and the cure. Where talosctl is on PATH, Talos's own validator runs too.
+_ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
+with its file, line, node, value and fix. This covers:
 
-Without --stack, patches for nodes and zones that no stack has are found too; it warns of patches that are empty for
-every node, and of addresses, VMs and names that two stacks have.
+  - the stack file: invalid values, misspelled keys, and values that Pulumi reads differently from
+    how they are written (010, 1.10, dates)
+  - secrets that patches use but the stack lacks, and an unreadable secrets.yaml to import
+  - files in patches/ that no node reads
+  - each node's rendered patches and final machine config, also with Talos's own validator if
+    talosctl is on PATH
 
-A finding ends with the id of its check in brackets; where it is right as it is, the stack file waives it:
+Without --stack, it also reports patches for nodes and zones that no stack has. It then warns about
+patches that are empty for every node, and about addresses, VMs and names that two stacks share.
+Warnings go to stderr and do not affect the exit code.
+
+A finding ends with its check id in brackets. To accept it, add a waiver to the stack file:
   waivers:
-    - { check: worker-taint, node: worker-01, reason: the cloud controller removes the taint }"""
+    - { check: worker-taint, node: worker-01, reason: the cloud controller removes the taint }
+
+JSON output has `stacks`, `findings` and `warnings`. Each finding has the keys stack, check (null if it
+cannot be waived), nodes, file, line, path (in the stack file), value, message and cure (the fix)."""
 _EPILOG = """examples:
   talos-stacks check
   talos-stacks check --stack prod
@@ -37,86 +47,91 @@ _EPILOG = """examples:
   talos-stacks check --list
 
 exit codes:
-  0  nothing is wrong
-  1  an error: nothing was checked, and stderr says why
+  0  no findings
+  1  error; nothing was checked, see stderr
   2  there are findings"""
-_FOUND = 2
+_EXIT_FINDINGS = 2
 
 
 def add(parsers: Parsers) -> None:
-    """Add the command."""
-    parser = command(parsers, "check", run, summary="say what is wrong with stacks", about=_ABOUT, epilog=_EPILOG)
+    """Register the command."""
+    parser = command(
+        parsers, "check", run, summary="validate stack files, patches and machine configs", about=_ABOUT, epilog=_EPILOG
+    )
     stack_option(parser)
     output_option(parser)
     parser.add_argument(
         "--without-secrets",
         action="store_true",
-        help="missing secrets are only warnings: before a rehearsal, or for CI that has none",
+        help="report missing secrets as warnings, for a rehearsal or for CI without secrets",
     )
-    parser.add_argument("--list", action="store_true", help="list the checks, with the ids that waivers name")
-    parser.add_argument("--rules", action="store_true", help="deprecated name of --list")
+    parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use in waivers")
+    parser.add_argument("--rules", action="store_true", help="deprecated alias of --list")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Check the stacks that are asked for, and with all of them the patches that belong to none."""
+    """Check the selected stacks. Without --stack, also run the checks across stacks."""
     if options.rules:
         warn("--rules is deprecated; use --list")
     if options.list or options.rules:
-        return _list(options)
+        return _list_checks(options)
     folder = project(options)
-    checked = [_read_and_check(name, folder, options.without_secrets) for name in names(options)]
-    of_none, doubtful = ((), ()) if options.stack else _together(checked, folder / "patches")
-    checked = [replace(each, found=tuple(found for found in each.found if found not in of_none)) for each in checked]
+    results = [_read_and_check(name, folder, options.without_secrets) for name in names(options)]
+    project_findings, project_warnings = ((), ()) if options.stack else _check_project(results, folder / "patches")
+    results = [
+        replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
+        for result in results
+    ]
     if options.output == "json":
-        found = [_plain(each.name, finding) for each in checked for finding in each.found]
-        found += [_plain(None, finding) for finding in of_none]
-        warnings = [_plain(each.name, warning) for each in checked for warning in each.warnings]
-        warnings += [_plain(None, warning) for warning in doubtful]
-        say_json({"stacks": [each.name for each in checked], "findings": found, "warnings": warnings})
+        findings = [_to_json(result.name, finding) for result in results for finding in result.findings]
+        findings += [_to_json(None, finding) for finding in project_findings]
+        warnings = [_to_json(result.name, warning) for result in results for warning in result.warnings]
+        warnings += [_to_json(None, warning) for warning in project_warnings]
+        say_json({"stacks": [result.name for result in results], "findings": findings, "warnings": warnings})
     else:
-        for line in _lines(checked, of_none):
+        for line in _format_results(results, project_findings):
             say(line)
-    return _FOUND if of_none or any(each.found for each in checked) else 0
+    return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
 
 @dataclass(frozen=True)
-class _Checked:
-    """A stack with what is wrong with it; without a plan if the stack file is refused, or has no cluster."""
+class _StackResult:
+    """The result of checking one stack. ``plan`` is None if the stack file is invalid or has no cluster."""
 
     name: str
-    found: tuple[Finding, ...]
+    findings: tuple[Finding, ...]
     plan: Plan | None = None
     warnings: tuple[Finding, ...] = ()
     has_cluster: bool = True
 
 
-def _list(options: argparse.Namespace) -> int:
+def _list_checks(options: argparse.Namespace) -> int:
     if options.output == "json":
-        say_json([{"check": check, "rule": check, "says": says} for check, says in CHECKS.items()])
+        say_json([{"check": check, "rule": check, "says": description} for check, description in CHECKS.items()])
         return 0
-    widest = max(map(len, CHECKS))
-    for check, says in CHECKS.items():
-        say(f"{paint(check.ljust(widest), 'bold')}  {says}")
+    width = max(map(len, CHECKS))
+    for check, description in CHECKS.items():
+        say(f"{paint(check.ljust(width), 'bold')}  {description}")
     return 0
 
 
-def _read_and_check(name: str, folder: Path, without_secrets: bool) -> _Checked:
+def _read_and_check(name: str, folder: Path, without_secrets: bool) -> _StackResult:
     try:
         return _check(read(name, folder), without_secrets)
     except StackFileError as error:
-        return _Checked(name, error.findings)
+        return _StackResult(name, error.findings)
 
 
-def _check(file: StackFile, without_secrets: bool) -> _Checked:
-    found = faults_of(file)
+def _check(file: StackFile, without_secrets: bool) -> _StackResult:
+    findings = faults_of(file)
     if not file.has_cluster:
-        return _told(file, None, key_warnings(file, None), (*key_faults(file, None), *found))
+        return _finish_result(file, None, key_warnings(file, None), (*key_faults(file, None), *findings))
     try:
         plan: Plan | None = make_plan(file.config["cluster"], patches=file.folder / "patches")
     except PlanError as error:
-        plan, found = error.plan, (*found, *error.findings)
+        plan, findings = error.plan, (*findings, *error.findings)
     if plan is None:
-        return _told(file, None, (), found)
+        return _finish_result(file, None, (), findings)
     missing = tuple(missing_secrets(file, plan))
     imported = secrets_source(plan.topology, file.folder, dict.fromkeys((*file.config, *file.set_in_the_lab)))
     warnings = (
@@ -127,58 +142,64 @@ def _check(file: StackFile, without_secrets: bool) -> _Checked:
         *(missing if without_secrets else ()),
         *((*imported.missing, *imported.warnings) if imported else ()),
     )
-    demanded = () if without_secrets else missing
-    of_import = imported.faults if imported else ()
-    of_others = (
+    missing_errors = () if without_secrets else missing
+    import_errors = imported.faults if imported else ()
+    other_errors = (
         *not_recipients(plan.topology.backup),
         *preflight_faults(plan.topology, file.folder),
         *unfounded(file, plan.topology),
     )
-    return _told(file, plan, warnings, (*demanded, *key_faults(file, plan), *of_import, *of_others, *found))
+    return _finish_result(
+        file, plan, warnings, (*missing_errors, *key_faults(file, plan), *import_errors, *other_errors, *findings)
+    )
 
 
-def _told(file: StackFile, plan: Plan | None, warnings: Iterable[Finding], found: Iterable[Finding]) -> _Checked:
-    """Warn, and say where everything is."""
-    doubtful = tuple(warnings)
-    for warning in doubtful:
+def _finish_result(
+    file: StackFile, plan: Plan | None, warnings: Iterable[Finding], findings: Iterable[Finding]
+) -> _StackResult:
+    """Print the warnings, and add line numbers to all findings."""
+    all_warnings = tuple(warnings)
+    for warning in all_warnings:
         warn(f"{file.path.name}: {warning}")
-    wrong, located = (*file.faults, *_others(file, found)), file.located
-    return _Checked(file.name, tuple(map(located, wrong)), plan, tuple(map(located, doubtful)), file.has_cluster)
+    errors, located = (*file.faults, *_without_misread(file, findings)), file.located
+    return _StackResult(
+        file.name, tuple(map(located, errors)), plan, tuple(map(located, all_warnings)), file.has_cluster
+    )
 
 
-def _others(file: StackFile, found: Iterable[Finding]) -> Iterator[Finding]:
-    """Without what is wrong with a value that is not what is written."""
+def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Drop findings about values that Pulumi misreads, because the misreading is already reported."""
     misread = {fault.place.path for fault in file.faults}
-    return (each for each in found if not each.place.is_in_a_stack_file or each.place.path not in misread)
+    return (
+        finding for finding in findings if not finding.place.is_in_a_stack_file or finding.place.path not in misread
+    )
 
 
-def _together(checked: list[_Checked], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
-    """What is wrong and what is doubtful where all stacks are looked at, and belongs to none."""
-    plans = {each.name: each.plan for each in checked if each.has_cluster}
-    doubtful = tuple(doubts(plans, patches))
-    for warning in doubtful:
+def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
+    """Return the findings and warnings that belong to the project as a whole, and print the warnings."""
+    plans = {result.name: result.plan for result in results if result.has_cluster}
+    warnings = tuple(doubts(plans, patches))
+    for warning in warnings:
         warn(f"no stack: {warning}")
-    return (*shared(each.found for each in checked), *of_no_stack(plans, patches)), doubtful
+    return (*shared(result.findings for result in results), *of_no_stack(plans, patches)), warnings
 
 
-def _lines(checked: list[_Checked], of_none: tuple[Finding, ...]) -> Iterator[str]:
-    for each in checked:
-        yield f"{each.name}: {_count(len(each.found))}"
-        for found in each.found:
-            yield f"  {found}"
-    if of_none:
-        yield f"no stack: {_count(len(of_none))}"
-        yield from (f"  {found}" for found in of_none)
+def _format_results(results: list[_StackResult], project_findings: tuple[Finding, ...]) -> Iterator[str]:
+    for result in results:
+        yield f"{result.name}: {_format_count(len(result.findings))}"
+        for finding in result.finding:
+            yield f"  {finding}"
+    if project_findings:
+        yield f"no stack: {_format_count(len(project_findings))}"
+        yield from (f"  {findings}" for findings in project_findings)
 
 
-def _count(findings: int) -> str:
-    if not findings:
-        return paint("nothing is wrong", "green")
-    return paint("1 finding" if findings == 1 else f"{findings} findings", "red")
+def _format_count(count: int) -> str:
+    return paint(plural(count, "finding"), "red") if count else paint("no findings", "green")
 
 
-def _plain(stack: str | None, finding: Finding) -> dict[str, Any]:
-    """A finding for programs. `nodes` is empty where it is no node's own."""
+def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
+    """Return a finding as JSON. `nodes` is empty if the finding is not specific to a node."""
     place = finding.place
     return {
         "stack": stack,

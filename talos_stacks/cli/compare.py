@@ -1,4 +1,4 @@
-"""What is compared: configurations as they are, and as they may be shown."""
+"""Prepare machine configs for comparison, each with a redacted copy that is safe to show."""
 
 from dataclasses import dataclass, field
 
@@ -15,52 +15,54 @@ from talos_stacks.topology import Node
 
 @dataclass(frozen=True)
 class Compared:
-    """One configuration."""
+    """One side of a comparison."""
 
     documents: Documents = field(repr=False)
     shown: Documents = field(repr=False)
-    """The same as it may be shown."""
+    """The documents with their secrets redacted."""
     secret: frozenset[Place] = frozenset()
-    """The places of what comes from a secret of the stack."""
+    """The locations of values that derive from a secret of the stack."""
 
 
 def ours(prepared: Prepared, node: Node, text: str) -> Compared:
-    """What a node would get, which is `text`."""
-    made = documents(text)
+    """Prepare `text`, the machine config that was rendered for a node."""
+    rendered = documents(text)
     if prepared.is_open:
-        return from_places(made, secret_places(made, made))
-    without = prepared.without_secrets(node)
-    return from_places(made, secret_places(made, None if without is None else documents(without)))
+        return from_places(rendered, secret_places(rendered, rendered))
+    with_placeholders = prepared.without_secrets(node)
+    return from_places(
+        rendered, secret_places(rendered, None if with_placeholders is None else documents(with_placeholders))
+    )
 
 
-def from_places(made: Documents, places: frozenset[Place]) -> Compared:
-    """A configuration from files, by the places of what comes from a secret."""
-    return Compared(made, of_files(made, places), places)
+def from_places(rendered: Documents, places: frozenset[Place]) -> Compared:
+    """Prepare a rendered machine config, given the locations of its secrets."""
+    return Compared(rendered, of_files(rendered, places), places)
 
 
 def against(prepared: Prepared, node: Node, text: str) -> tuple[Compared, Compared]:
-    """What a machine runs, and what it would get; raises CliError."""
-    without = prepared.without_secrets(node)
-    texts = [text, prepared.final(node), *([] if without is None else [without])]
+    """Prepare `text`, a node's running config, and the node's rendered config, in that order. Raises CliError."""
+    with_placeholders = prepared.without_secrets(node)
+    texts = [text, prepared.final(node), *([] if with_placeholders is None else [with_placeholders])]
     try:
-        live, made, *others = alike(texts, str(prepared.plan.topology.talos_of(node)))
+        live, rendered, *others = alike(texts, str(prepared.plan.topology.talos_of(node)))
     except ConfigError:
-        raise CliError(f"{node.name}: the configuration it runs with cannot be read") from None
-    new = from_places(made, secret_places(made, others[0] if others else None))
+        raise CliError(f"{node.name}: cannot parse its running machine config") from None
+    new = from_places(rendered, secret_places(rendered, others[0] if others else None))
     return Compared(live, of_machine(live, new.shown, prepared.known)), new
 
 
 def difference(stack: str, node: str, old: Compared, new: Compared, cause: Cause) -> NodeDifference:
-    """Compare two configurations of a node."""
+    """Compare two machine configs of a node."""
     fields = read_once(old.documents, new.documents)
     return NodeDifference(stack, node, compare(old.shown, new.shown), fields=fields, cause=cause)
 
 
 def compares_no_secret(change: Change, side: Compared) -> bool:
-    """Whether a change says something where `side`, which is made with placeholders, holds no secret."""
+    """Return whether a change is real, rather than a secret that differs from its placeholder in `side`."""
     if isinstance(change.new, Redacted):
         title = dict(zip(side.shown, side.documents, strict=True))[change.document]
         return (title, change.path) not in side.secret
-    among = {(title if path else kind_of(title), general(path)) for title, path in side.secret}
+    secret_patterns = {(title if path else kind_of(title), general(path)) for title, path in side.secret}
     place = (change.document if change.path else kind_of(change.document), general(change.path))
-    return not (isinstance(change.old, Redacted) and place in among)
+    return not (isinstance(change.old, Redacted) and place in secret_patterns)

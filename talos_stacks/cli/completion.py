@@ -1,4 +1,4 @@
-"""`talos-stacks completion`: what a shell needs to complete commands, options and the names of stacks."""
+"""`talos-stacks completion`: print a shell completion script."""
 
 import argparse
 from collections.abc import Iterator
@@ -10,20 +10,20 @@ from talos_stacks.cli import main
 from talos_stacks.cli.options import Parsers, command
 from talos_stacks.cli.terminal import say
 
-_STACKS = {"bash": "_talos_stacks_names", "zsh": "_talos_stacks_names"}
-_NAMES = {
+_STACK_COMPLETERS = {"bash": "_talos_stacks_names", "zsh": "_talos_stacks_names"}
+_SHELL_FUNCTIONS = {
     "bash": """_talos_stacks_names() {
-  local each
-  for each in Pulumi.*.yaml; do each=${each#Pulumi.}; compgen -W "${each%.yaml}" -- "$1"; done
+    local file
+  for file in Pulumi.*.yaml; do file=${file#Pulumi.}; compgen -W "${file%.yaml}" -- "$1"; done
 }""",
     "zsh": """_talos_stacks_names() {
   local names=(Pulumi.*.yaml(N))
   compadd -- ${${names#Pulumi.}%.yaml}
 }""",
 }
-"""Functions of the shells that know the stacks of the folder one is in."""
-_ABOUT = """Prints a script for your shell. It completes commands, options, files, and in bash and zsh the names of the
-stacks in the folder that you are in."""
+"""Shell functions that list the stacks in the current directory."""
+_ABOUT = """Print a completion script for your shell. It completes commands, options and files. In bash and zsh,
+it also completes the names of the stacks in the current directory."""
 _EPILOG = """examples:
   eval "$(talos-stacks completion bash)"        # in ~/.bashrc
   talos-stacks completion zsh > ~/.zfunc/_talos-stacks
@@ -31,28 +31,30 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "completion", run, summary="complete commands in a shell", about=_ABOUT, epilog=_EPILOG)
+    """Register the command."""
+    parser = command(
+        parsers, "completion", run, summary="print a shell completion script", about=_ABOUT, epilog=_EPILOG
+    )
     parser.add_argument(
-        "shell", choices=shtab.SUPPORTED_SHELLS, metavar="SHELL", help=", ".join(shtab.SUPPORTED_SHELLS)
+        "shell", choices=shtab.SUPPORTED_SHELLS, metavar="SHELL", help=f"one of {', '.join(shtab.SUPPORTED_SHELLS)}"
     )
 
 
 def run(options: argparse.Namespace) -> int:
     """Print the script."""
     parser = main.parser()
-    for action in _actions(parser):
+    for action in _all_actions(parser):
         if action.dest == "stack":
-            action.complete = _STACKS  # type: ignore[attr-defined]
+            action.complete = _STACK_COMPLETERS  # type: ignore[attr-defined]
         elif action.type is Path:
             action.complete = shtab.DIR if action.metavar == "DIR" else shtab.FILE  # type: ignore[attr-defined]
-    say(shtab.complete(parser, shell=options.shell, preamble=_NAMES.get(options.shell, "")).rstrip())
+    say(shtab.complete(parser, shell=options.shell, preamble=_SHELL_FUNCTIONS.get(options.shell, "")).rstrip())
     return 0
 
 
-def _actions(parser: argparse.ArgumentParser) -> Iterator[argparse.Action]:
+def _all_actions(parser: argparse.ArgumentParser) -> Iterator[argparse.Action]:
     for action in parser._actions:
         yield action
         if isinstance(action, argparse._SubParsersAction):
-            for each in dict.fromkeys(action.choices.values()):
-                yield from _actions(each)
+            for subparser in dict.fromkeys(action.choices.values()):
+                yield from _all_actions(subparser)

@@ -1,4 +1,4 @@
-"""Asking before something is done that cannot be taken back."""
+"""Ask for confirmation before an irreversible action."""
 
 import argparse
 import sys
@@ -9,17 +9,17 @@ from talos_stacks.cli.terminal import tell
 
 def yes_option(parser: argparse.ArgumentParser) -> None:
     """Add --yes."""
-    parser.add_argument("--yes", action="store_true", help="do not ask")
+    parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
 
 
-def confirm(options: argparse.Namespace, what: str, name: str) -> None:
-    """Say what will happen, and go on only with --yes or after the name is typed; raises CliError."""
-    tell(what)
+def confirm(options: argparse.Namespace, description: str, name: str) -> None:
+    """Print `description`, then require --yes or that the user types `name`. Raises CliError otherwise."""
+    tell(description)
     if options.yes:
         return
     if not sys.stdin.isatty():
-        raise CliError("nothing was done: confirm it with --yes")
-    sys.stderr.write(f"Type {name} to go on: ")
+        raise CliError("nothing was done; confirm it with --yes")
+    sys.stderr.write(f"Type {name} to continue: ")
     sys.stderr.flush()
     if sys.stdin.readline().strip() != name:
         raise CliError("nothing was done")

@@ -1,4 +1,4 @@
-"""A picture of a topology: its zones, machines and roles, and how the Kubernetes API is reached. Pure text."""
+"""Draw a topology as Mermaid, text or JSON: its zones, nodes and roles, and the Kubernetes API endpoint."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
@@ -8,7 +8,7 @@ from talos_stacks.topology import Node, Role, Topology
 from talos_stacks.topology.quorum import Loss
 
 CROWD = 16
-"""Machines of one role in one zone; more than these are one box, or nobody could read the picture."""
+"""The most nodes of one role and zone that get their own boxes. More share one box, to stay readable."""
 _STYLES = (
     "classDef controlplane fill:#dbeafe,stroke:#1d4ed8,color:#111827",
     "classDef worker fill:#f3f4f6,stroke:#6b7280,color:#111827",
@@ -17,8 +17,8 @@ _STYLES = (
 
 
 @dataclass(frozen=True)
-class Entry:
-    """How clients reach the Kubernetes API: ``by`` is VIP, load balancer, name or control plane."""
+class ApiEndpoint:
+    """The Kubernetes API endpoint. ``by`` is "VIP", "load balancer", "name" or "control plane"."""
 
     url: str
     by: str
@@ -26,131 +26,133 @@ class Entry:
 
 
 @dataclass(frozen=True)
-class Place:
-    """A zone, or the cluster where it has none (without a name), with its machines in the order of the file."""
+class ZoneBox:
+    """A zone and its nodes, in stack file order. Nodes without a zone share a box with an empty name."""
 
     name: str
     networks: tuple[str, ...]
     nodes: tuple[Node, ...]
     losses: tuple[tuple[str, Loss], ...]
-    """What the loss of it leaves of etcd and of the storage cluster, by whose votes they are."""
+    """The effect of losing the zone on each quorum (etcd, storage), with the name of that quorum's voters."""
 
-    def of(self, role: str) -> tuple[Node, ...]:
-        """Return the machines of a role."""
+    def nodes_with_role(self, role: str) -> tuple[Node, ...]:
+        """Return the zone's nodes with one role."""
         return tuple(node for node in self.nodes if node.role == role)
 
 
 @dataclass(frozen=True)
 class Picture:
-    """What is drawn of one topology."""
+    """The diagram of one topology."""
 
     topology: Topology
-    entry: Entry
-    places: tuple[Place, ...]
+    api: ApiEndpoint
+    zones: tuple[ZoneBox, ...]
 
     @property
     def title(self) -> str:
-        """The cluster in one line."""
+        """The cluster's name, versions and platform."""
         versions = self.topology.versions
-        return f"{self.topology.name}: Talos {versions.talos}, Kubernetes {versions.kubernetes}, {self._kind}"
+        return f"{self.topology.name}: Talos {versions.talos}, Kubernetes {versions.kubernetes}, {self._platform}"
 
     @property
-    def _kind(self) -> str:
+    def _platform(self) -> str:
         return self.topology.platform.kind
 
     def mermaid(self) -> str:
         """Return a Mermaid flowchart, which Git hosts render."""
         roles = self.topology.known_roles
-        boxes = [_boxes(place, number, roles) for number, place in enumerate(self.places)]
-        planes = [box.split("[", 1)[0] for inner in boxes for box in inner if box.endswith(":::controlplane")]
-        lines = ["flowchart TB", *_front(self.entry, planes)]
-        for number, (place, inner) in enumerate(zip(self.places, boxes, strict=True)):
-            keeps = [f"without it {loss.left} of {loss.total} {votes} stay" for votes, loss in place.losses]
-            label = _label(place.name or self.topology.name, ", ".join(place.networks), *keeps)
-            lines += [f"    subgraph zone{number}[{label}]", *(f"        {box}" for box in inner), "    end"]
+        boxes = [_boxes(zone, number, roles) for number, zone in enumerate(self.zones)]
+        control_planes = [
+            box.split("[", 1)[0] for zone_boxes in boxes for box in zone_boxes if box.endswith(":::controlplane")
+        ]
+        lines = ["flowchart TB", *_endpoint_lines(self.api, control_planes)]
+        for number, (zone, zone_boxes) in enumerate(zip(self.zones, boxes, strict=True)):
+            remaining = [f"without it, {loss.left} of {loss.total} {voters} remain" for voters, loss in zone.losses]
+            label = _label(zone.name or self.topology.name, ", ".join(zone.networks), *remaining)
+            lines += [f"    subgraph zone{number}[{label}]", *(f"        {box}" for box in zone_boxes), "    end"]
         return "\n".join([*lines, *(f"    {style}" for style in _STYLES)]) + "\n"
 
     def text(self) -> str:
-        """Return a table."""
-        entry = f"API {self.entry.url}, {_words(self.entry)}"
+        """Return the diagram as a plain-text table."""
+        api = f"API {self.api.url}, {_describe_endpoint(self.api)}"
         head = ("zone", "node", "role", "address", "image")
         rows = [
-            (place.name or "-", node.name, node.role, str(node.address), node.image)
-            for place in self.places
-            for node in place.nodes
+            (zone.name or "-", node.name, node.role, str(node.address), node.image)
+            for zone in self.zones
+            for node in zone.nodes
         ]
-        losses = [f"{place.name} {loss.words(votes)}" for place in self.places for votes, loss in place.losses]
-        return "\n".join([self.title, entry, "", *_table([head, *rows]), *([""] if losses else []), *losses]) + "\n"
+        losses = [f"{zone.name} {loss.words(voters)}" for zone in self.zones for voters, loss in zone.losses]
+        return "\n".join([self.title, api, "", *_table([head, *rows]), *([""] if losses else []), *losses]) + "\n"
 
     def value(self) -> dict[str, Any]:
-        """Return it as JSON has it."""
+        """Return the diagram as JSON data."""
         versions = self.topology.versions
         return {
             "name": self.topology.name,
-            "platform": self._kind,
+            "platform": self._platform,
             "versions": {"talos": str(versions.talos), "kubernetes": str(versions.kubernetes)},
-            "endpoint": asdict(self.entry),
-            "zones": [_zone_value(place) for place in self.places],
+            "endpoint": asdict(self.api),
+            "zones": [_zone_json(zone) for zone in self.zones],
         }
 
 
 def picture(topology: Topology) -> Picture:
-    """Return what is drawn of a topology."""
-    votes = (("control planes", topology.losses), ("storage zones", topology.storage_losses))
-    places = [
-        Place(
+    """Return the diagram of a topology."""
+    quorums = (("control planes", topology.losses), ("storage zones", topology.storage_losses))
+    zones = [
+        ZoneBox(
             name,
             tuple(map(str, zone.networks)),
             topology.nodes_in(name),
-            tuple((whose, loss) for whose, losses in votes for loss in losses if loss.zone == name),
+            tuple((voters, loss) for voters, losses in quorums for loss in losses if loss.zone == name),
         )
         for name, zone in topology.zones.items()
     ]
-    rest = tuple(node for node in topology.nodes if node.zone not in topology.zones)
-    if rest:
-        places.append(Place("", tuple(map(str, topology.network.nodes)), rest, ()))
-    return Picture(topology, _entry(topology), tuple(places))
+    unzoned = tuple(node for node in topology.nodes if node.zone not in topology.zones)
+    if unzoned:
+        zones.append(ZoneBox("", tuple(map(str, topology.network.nodes)), unzoned, ()))
+    return Picture(topology, _api_endpoint(topology), tuple(zones))
 
 
-def _entry(topology: Topology) -> Entry:
+def _api_endpoint(topology: Topology) -> ApiEndpoint:
     endpoint, vip = topology.endpoint, topology.network.vip
     balancers = tuple(map(str, topology.api_server.load_balancers))
-    planes = tuple(str(node.address) for node in topology.controlplanes)
+    control_planes = tuple(str(node.address) for node in topology.controlplanes)
     if balancers:
-        return Entry(endpoint.url, "load balancer", balancers)
+        return ApiEndpoint(endpoint.url, "load balancer", balancers)
     if vip is not None and endpoint.address in (vip, None):
-        return Entry(endpoint.url, "VIP", tuple(map(str, topology.network.vips)))
-    if endpoint.host in planes:
-        return Entry(endpoint.url, "control plane", (endpoint.host,))
-    return Entry(endpoint.url, "name" if endpoint.address is None else "load balancer", ())
+        return ApiEndpoint(endpoint.url, "VIP", tuple(map(str, topology.network.vips)))
+    if endpoint.host in control_planes:
+        return ApiEndpoint(endpoint.url, "control plane", (endpoint.host,))
+    return ApiEndpoint(endpoint.url, "name" if endpoint.address is None else "load balancer", ())
 
 
-def _words(entry: Entry) -> str:
-    addresses = ", ".join(entry.addresses)
+def _describe_endpoint(api: ApiEndpoint) -> str:
+    addresses = ", ".join(api.addresses)
     return {
         "VIP": f"the VIP {addresses}, which one control plane holds",
         "load balancer": f"a load balancer{f' at {addresses}' if addresses else ''} in front of the control planes",
-        "name": "a name that leads to the control planes",
+        "name": "a DNS name that resolves to the control planes",
         "control plane": "the control plane itself",
-    }[entry.by]
+    }[api.by]
 
 
-def _front(entry: Entry, planes: Sequence[str]) -> Iterator[str]:
-    """Yield the API's address and the way from there to the control planes."""
-    yield f"    api([{_label(entry.url)}]):::api"
+def _endpoint_lines(api: ApiEndpoint, control_planes: Sequence[str]) -> Iterator[str]:
+    """Yield the Mermaid lines for the API endpoint and its arrows to the control planes."""
+    yield f"    api([{_label(api.url)}]):::api"
     origin = "api"
-    if entry.by in ("VIP", "load balancer"):
-        yield f"    entry{{{{{_label(entry.by, *entry.addresses)}}}}}:::api"
+    if api.by in ("VIP", "load balancer"):
+        yield f"    entry{{{{{_label(api.by, *api.addresses)}}}}}:::api"
         yield "    api --> entry"
         origin = "entry"
-    arrow = "-.->" if entry.by == "VIP" else "-->"
-    yield from (f"    {origin} {arrow} {plane}" for plane in planes)
+    arrow = "-.->" if api.by == "VIP" else "-->"
+    yield from (f"    {origin} {arrow} {control_plane}" for control_plane in control_planes)
 
 
-def _boxes(place: Place, number: int, roles: Iterable[Role]) -> list[str]:
+def _boxes(zone: ZoneBox, number: int, roles: Iterable[Role]) -> list[str]:
     boxes = []
     for role in roles:
-        nodes, style = place.of(role.name), role.machine_type
+        nodes, style = zone.nodes_with_role(role.name), role.machine_type
         if len(nodes) > CROWD:
             label = _label(f"{len(nodes)} {role.many}", f"{nodes[0].name} to {nodes[-1].name}")
             boxes.append(f"{role.name}{number}[{label}]:::{style}")
@@ -167,18 +169,17 @@ def _image(node: Node) -> list[str]:
 
 
 def _label(*lines: str) -> str:
-    """Return lines as a label: in quotes, with what Mermaid would read as something else written as entities."""
+    """Join lines into a quoted Mermaid label, with special characters escaped."""
     text = "<br/>".join(line.replace("#", "#35;").replace('"', "#quot;").replace("<", "#lt;") for line in lines if line)
     return f'"{text}"'
 
 
-def _zone_value(place: Place) -> dict[str, Any]:
+def _zone_json(zone: ZoneBox) -> dict[str, Any]:
     nodes = [
-        {"name": node.name, "role": node.role, "address": str(node.address), "image": node.image}
-        for node in place.nodes
+        {"name": node.name, "role": node.role, "address": str(node.address), "image": node.image} for node in zone.nodes
     ]
-    losses = {votes: asdict(loss) | {"left": loss.left, "majority": loss.majority} for votes, loss in place.losses}
-    return {"name": place.name or None, "networks": place.networks, "losses": losses, "nodes": nodes}
+    losses = {voters: asdict(loss) | {"left": loss.left, "majority": loss.majority} for voters, loss in zone.losses}
+    return {"name": zone.name or None, "networks": zone.networks, "losses": losses, "nodes": nodes}
 
 
 def _table(rows: Sequence[Sequence[str]]) -> Iterator[str]:

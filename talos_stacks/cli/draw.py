@@ -1,4 +1,4 @@
-"""`talos-stacks draw`: a picture of the topology of a stack, from the same model that everything else comes from."""
+"""`talos-stacks draw`: draw a stack's topology."""
 
 import argparse
 from collections.abc import Sequence
@@ -12,56 +12,59 @@ from talos_stacks.cli.terminal import say, say_json
 from talos_stacks.topology import TopologyError, load
 
 DOCUMENT = Path("docs", "topologies.md")
-"""Below the checkout: the pictures of all stacks."""
-_ABOUT = """Draws zones, machines, roles and the way to the Kubernetes API. Mermaid is what Git hosts render in
-Markdown; text is a table; json is for programs."""
+"""The page with the diagrams of all stacks, relative to the project."""
+_ABOUT = """Draw a stack's zones, nodes and roles, how clients reach the Kubernetes API, and what is left of each
+quorum if a zone fails. The output is a Mermaid diagram, which Git hosts render in Markdown, a text
+table, or JSON."""
 _EPILOG = """examples:
   talos-stacks draw --stack prod
   talos-stacks draw --stack prod --output text
   talos-stacks draw --write"""
-_HEAD = """# Topologies
+_PAGE_HEADER = """# Topologies
 
 The stacks of this repository, drawn from their stack files by `make draw`.
 """
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "draw", run, summary="a picture of a topology", about=_ABOUT, epilog=_EPILOG)
+    """Register the command."""
+    parser = command(parsers, "draw", run, summary="draw a stack's topology", about=_ABOUT, epilog=_EPILOG)
     stack_option(parser)
-    parser.add_argument("--output", choices=("mermaid", "text", "json"), default="mermaid", help="default: mermaid")
-    parser.add_argument("--write", action="store_true", help=f"write the pictures of all stacks to {DOCUMENT}")
+    parser.add_argument(
+        "--output", choices=("mermaid", "text", "json"), default="mermaid", help="output format (default: mermaid)"
+    )
+    parser.add_argument("--write", action="store_true", help=f"write the diagrams of all stacks to {DOCUMENT}")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Print the pictures, or write the document."""
+    """Print the diagrams, or write the page."""
     if options.write:
         if options.stack:
-            raise CliError("--write draws all stacks; leave --stack out")
+            raise CliError("--write draws all stacks; omit --stack")
         path = project(options) / DOCUMENT
         path.parent.mkdir(exist_ok=True)
         path.write_text(document(selected(options)), encoding="utf-8")
         say(f"wrote {path}")
         return 0
-    pictures = [_picture(stack) for stack in selected(options)]
+    diagrams = [_load_diagram(stack) for stack in selected(options)]
     if options.output == "json":
-        say_json([drawn.value() for drawn in pictures])
+        say_json([diagram.value() for diagram in diagrams])
     else:
-        texts = [drawn.text() if options.output == "text" else drawn.mermaid() for drawn in pictures]
+        texts = [diagram.text() if options.output == "text" else diagram.mermaid() for diagram in diagrams]
         say("\n".join(texts).removesuffix("\n"))
     return 0
 
 
 def document(stacks: Sequence[StackFile]) -> str:
-    """Return the Markdown with the pictures of these stacks."""
-    parts = [_HEAD]
+    """Return the Markdown page with the diagrams of these stacks."""
+    parts = [_PAGE_HEADER]
     for stack in stacks:
-        drawn = _picture(stack)
-        parts.append(f"## {stack.name}\n\n```mermaid\n{drawn.mermaid()}```\n\n```text\n{drawn.text()}```\n")
+        diagram = _load_diagram(stack)
+        parts.append(f"## {stack.name}\n\n```mermaid\n{diagram.mermaid()}```\n\n```text\n{diagram.text()}```\n")
     return "\n".join(parts)
 
 
-def _picture(stack: StackFile) -> Picture:
+def _load_diagram(stack: StackFile) -> Picture:
     try:
         return picture(load(stack.cluster))
     except TopologyError as error:

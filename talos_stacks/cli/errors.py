@@ -1,5 +1,5 @@
-"""What a command says when it cannot do its work: one sentence, or one line for each fault."""
+"""The error that commands report to the user."""
 
 
 class CliError(Exception):
-    """An error that the user can do something about; the text is all that is shown."""
+    """An error that the user can fix. Only its message is shown: one sentence, or one line per problem."""

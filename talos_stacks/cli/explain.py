@@ -1,4 +1,4 @@
-"""`talos-stacks explain`: which file and line set a value of a node's configuration, and what it overrode."""
+"""`talos-stacks explain`: show which file and line set a machine config value, and what it overrode."""
 
 import argparse
 from collections.abc import Iterator
@@ -18,51 +18,57 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import in_full
 
-_ABOUT = """Say which file and line set a value, and which values it overrode, newest first. For a map or a list, say it
-for everything in it. A path is written as in the configuration, with list entries by number. A document with a kind
-goes in front: UserVolumeConfig/local:provisioning.minSize. A key with dots can be put in brackets. What a patch
-deleted is explained too. Secrets of the stack are placeholders such as <secret name>. (hidden)
-stands for what is written in a patch and looks like a secret or is at a place for one."""
+_ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
+first. For a map or a list, every value in it is explained. So are values that a patch deleted.
+
+Write the path as in the machine config, with list items by index. For a document with a kind, put the
+kind first: UserVolumeConfig/local:provisioning.minSize. A key that contains dots can go in brackets.
+
+Values that Talos generates from the topology (name, endpoint, role, Kubernetes images) are traced to
+their line in the stack file. Secrets of the stack appear as placeholders such as <secret name>.
+(hidden) replaces a literal value in a patch that looks like a secret or is in a field for one."""
 _EPILOG = """examples:
   talos-stacks explain lab-worker-01 machine.install.disk
   talos-stacks explain lab-controlplane-01 'machine.network.interfaces[0].addresses'
   talos-stacks explain lab-worker-01 HostnameConfig:hostname --output json"""
-_WIDEST = 500
+_MAX_VALUE_LENGTH = 500
 HIDDEN = "(hidden)"
 
 
 def add(parsers: Parsers) -> None:
-    """Add the command."""
-    parser = command(parsers, "explain", run, summary="say where a value comes from", about=_ABOUT, epilog=_EPILOG)
+    """Register the command."""
+    parser = command(
+        parsers, "explain", run, summary="show where a machine config value comes from", about=_ABOUT, epilog=_EPILOG
+    )
     parser.add_argument("node", metavar="NODE", help="the node's name")
-    parser.add_argument("path", metavar="PATH", help="the place, such as machine.install.disk")
-    stack_option(parser, "the one with this node")
+    parser.add_argument("path", metavar="PATH", help="the path of the value, such as machine.install.disk")
+    stack_option(parser, "the one that has this node")
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Explain one place of one node."""
-    prepared = prepare(_stack_of(options))
+    """Explain one path in one node's machine config."""
+    prepared = prepare(_select_stack(options))
     node = prepared.node(options.node)
     origins = prepared.origins(node)
-    entries = explanations(origins, options.path.rstrip("."))
+    entries = _explain_path(origins, options.path.rstrip("."))
     if not entries:
-        also = (written(title, path) for title, path, _ in origins.removed)
-        places = near(origins.documents, options.path, also)
-        hint = f"; near it: {', '.join(places)}" if places else ""
-        raise CliError(f"{node.name} has nothing at {options.path}, and no patch deletes it{hint}")
+        deleted_paths = (written(title, path) for title, path, _ in origins.removed)
+        similar = near(origins.documents, options.path, deleted_paths)
+        hint = f"; similar paths: {', '.join(similar)}" if similar else ""
+        raise CliError(f"{node.name} has no value at {options.path}, and no patch deletes one{hint}")
     if options.output == "json":
-        say_json({"node": node.name, "stack": prepared.stack, "entries": [_plain(entry) for entry in entries]})
+        say_json({"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]})
         return 0
     for entry in entries:
-        for line in _lines(entry):
+        for line in _format_entry(entry):
             say(line)
     return 0
 
 
 @dataclass(frozen=True)
-class Explained:
-    """One value, and what happened to it."""
+class Explanation:
+    """One value, and the steps that set or deleted it."""
 
     title: str
     path: Path
@@ -70,99 +76,99 @@ class Explained:
 
     @property
     def place(self) -> str:
-        """The document and the path, as people write them."""
+        """The document and path, in the form that the command takes."""
         return written(self.title, self.path)
 
 
-def explanations(origins: Origins, text: str) -> list[Explained]:
-    """Each value at a place, in the order of the configuration; last, what was deleted there."""
-    found = find(origins.documents, text)
-    entries: list[Explained] = []
-    if found is not None:
-        title, path = found
+def _explain_path(origins: Origins, text: str) -> list[Explanation]:
+    """Return each value under a path in document order, followed by the values deleted there."""
+    location = find(origins.documents, text)
+    entries: list[Explanation] = []
+    if location is not None:
+        title, path = location
         for below, _ in leaves(value_at(origins.documents[title], path)):
-            entries.append(Explained(title, (*path, *below), origins.steps(title, (*path, *below))))
-    there = {entry.place for entry in entries}
-    gone = (Explained(*each) for each in origins.removed)
-    return [*entries, *(each for each in gone if each.place not in there and _is_at(each.place, text))]
+            entries.append(Explanation(title, (*path, *below), origins.steps(title, (*path, *below))))
+    present = {entry.place for entry in entries}
+    deleted = (Explanation(*entry) for entry in origins.removed)
+    return [*entries, *(entry for entry in deleted if entry.place not in present and _is_at(entry.place, text))]
 
 
 def _is_at(place: str, text: str) -> bool:
-    """Whether a place is the one that a text means, or inside it, whether its keys are in brackets or not."""
+    """Return whether `place` is at or below the path `text`, ignoring brackets around keys."""
     place, text = bare(place), bare(text)
     rest = place.removeprefix(text)
     return place.startswith(text) and (not rest or rest[0] in ".:")
 
 
-def _stack_of(options: argparse.Namespace) -> StackFile:
-    """The stack that --stack names, or the only one with such a node."""
+def _select_stack(options: argparse.Namespace) -> StackFile:
+    """Return the stack that --stack names, or the only one that has the node."""
     stacks = selected(options)
     if len(stacks) == 1:
         return stacks[0]
-    found = [stack for stack in stacks if options.node in set(_names(stack.cluster))]
-    if len(found) == 1:
-        return found[0]
-    names = ", ".join(stack.name for stack in found or stacks)
-    if found:
+    matches = [stack for stack in stacks if options.node in set(_node_names(stack.cluster))]
+    if len(matches) == 1:
+        return matches[0]
+    names = ", ".join(stack.name for stack in matches or stacks)
+    if matches:
         raise CliError(f"several stacks have a node {options.node}: {names}; choose one with --stack")
     raise CliError(f"no stack has a node {options.node}; the stacks are {names}")
 
 
-def _names(cluster: Any) -> Iterator[str]:
-    written = in_full(cluster).cluster
-    nodes = written.get("nodes") if isinstance(written, dict) else None
+def _node_names(cluster: Any) -> Iterator[str]:
+    expanded = in_full(cluster).cluster
+    nodes = expanded.get("nodes") if isinstance(expanded, dict) else None
     for node in nodes if isinstance(nodes, list) else ():
         if isinstance(node, dict):
             yield str(node.get("name"))
 
 
-def _lines(entry: Explained) -> Iterator[str]:
+def _format_entry(entry: Explanation) -> Iterator[str]:
     steps, place = entry.steps, paint(entry.place, "bold")
     last = steps[-1]
     if last.deleted:
         yield f"{place}: {paint('deleted', 'red')}"
     else:
-        yield f"{place} = {_text(entry, last)}"
+        yield f"{place} = {_format_value(entry, last)}"
     yield f"  {'deleted' if last.deleted else 'set'} by {paint(str(last.origin), 'green')}"
     for later, step in zip(reversed(steps), reversed(steps[:-1]), strict=False):
-        yield f"  {_before(entry, step, later)}"
+        yield f"  {_describe_previous(entry, step, later)}"
 
 
-def _before(entry: Explained, step: Step, later: Step) -> str:
-    """What a value was before a later step."""
+def _describe_previous(entry: Explanation, step: Step, later: Step) -> str:
+    """Describe the value that `later` replaced."""
     if step.deleted:
         return f"after it was deleted by {step.origin}"
-    return f"{'it was' if later.deleted else 'overrides'} {_text(entry, step)} from {step.origin}"
+    return f"{'it was' if later.deleted else 'overrides'} {_format_value(entry, step)} from {step.origin}"
 
 
-def _text(entry: Explained, step: Step) -> str:
-    value = _value(entry, step)
+def _format_value(entry: Explanation, step: Step) -> str:
+    value = _safe_value(entry, step)
     text = HIDDEN if value == HIDDEN else emit.scalar(value, "")
-    return text if len(text) <= _WIDEST else f"{text[:_WIDEST]}..."
+    return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]}..."
 
 
-def _value(entry: Explained, step: Step) -> Any:
-    """The value with marks for secrets; hidden where a patch has it in clear."""
-    value = _shown(step.value)
+def _safe_value(entry: Explanation, step: Step) -> Any:
+    """Return a step's value with placeholders for secrets, or HIDDEN if a patch has a secret in plaintext."""
+    value = _with_placeholders(step.value)
     if isinstance(value, int) and entry.path[-1:] == ("permissions",):
-        return emit.Verbatim(f"0o{value:o}")  # as it is written in every file
+        return emit.Verbatim(f"0o{value:o}")  # octal, as in the patches
     return HIDDEN if looks_secret(entry.path, value) and value == step.value else value
 
 
-def _shown(value: Any) -> Any:
-    """Plain values, all the way down, with marks for secrets."""
+def _with_placeholders(value: Any) -> Any:
+    """Replace internal secret markers with readable placeholders, at every depth."""
     if isinstance(value, str):
         return all_shown(value)
     if isinstance(value, dict):
-        return {all_shown(key): _shown(item) for key, item in value.items()}
-    return [_shown(item) for item in value] if isinstance(value, list) else value
+        return {all_shown(key): _with_placeholders(item) for key, item in value.items()}
+    return [_with_placeholders(item) for item in value] if isinstance(value, list) else value
 
 
-def _plain(entry: Explained) -> dict[str, Any]:
+def _to_json(entry: Explanation) -> dict[str, Any]:
     last = entry.steps[-1]
     return {
         "path": entry.place,
-        "value": None if last.deleted else _value(entry, last),
+        "value": None if last.deleted else _safe_value(entry, last),
         "deleted": last.deleted,
         "steps": [
             {
@@ -170,7 +176,7 @@ def _plain(entry: Explained) -> dict[str, Any]:
                 "line": step.origin.line,
                 "origin": str(step.origin),
                 "deletes": step.deleted,
-                "value": _value(entry, step),
+                "value": _safe_value(entry, step),
             }
             for step in entry.steps
         ],

@@ -1,4 +1,4 @@
-"""What is wrong with the foundation in a stack file, and with a cluster on the one that it names."""
+"""Validate the foundation in a stack file, and a cluster against the foundation that it names."""
 
 from collections.abc import Iterator
 
@@ -10,7 +10,7 @@ from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load
 
 
 def faults_of(file: StackFile) -> tuple[Finding, ...]:
-    """Return what is wrong with the foundation of a file; nothing where it has none."""
+    """Return the validation errors of a stack file's foundation, if it has one."""
     try:
         if "foundation" in file.config:
             load_foundation(file.config["foundation"])
@@ -20,21 +20,21 @@ def faults_of(file: StackFile) -> tuple[Finding, ...]:
 
 
 def foundation_of(file: StackFile) -> Foundation | None:
-    """Return the foundation of a file, None without one; raises CliError with everything that is wrong with it."""
-    if found := faults_of(file):
-        raise CliError(file.told(found))
+    """Return a stack file's foundation, or None. Raises CliError with all validation errors."""
+    if errors := faults_of(file):
+        raise CliError(file.told(errors))
     return load_foundation(file.config["foundation"]) if "foundation" in file.config else None
 
 
 def unfounded(file: StackFile, topology: Topology) -> Iterator[Finding]:
-    """Yield in what a cluster and its foundation do not fit, as far as a file here says what that is."""
+    """Report mismatches between a cluster and its foundation, if the foundation's stack file is in this project."""
     if stack := topology.platform.stands_on:
         try:
             config = read(stack, file.folder).config
             if "foundation" in config:
                 yield from misplaced(topology, load_foundation(config["foundation"]))
             else:
-                cure = "write talos-stacks:foundation into its file, or name another stack"
+                cure = "add talos-stacks:foundation to its stack file, or name another stack"
                 yield Finding.at(("platform", "foundation"), stack, "has no foundation", cure)
         except (CliError, FindingsError):
-            return  # said where that stack is checked
+            return  # reported when that stack is checked

@@ -1,4 +1,4 @@
-"""The keys of a stack's configuration: what patches and the platform ask for, and what is there."""
+"""Compare the config keys of a stack file with those that its patches and platform read."""
 
 from collections.abc import Iterator
 
@@ -12,42 +12,41 @@ from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile import KEYS, PARTS
 
-_UNREAD = "is a key that nothing reads"
+_UNUSED = "is not used"
 
 
 def key_faults(file: StackFile, plan: Plan | None) -> Iterator[Finding]:
-    """Misspelt keys, of the file's own too. A stack without a cluster has no plan."""
+    """Report misspelled config keys and top-level keys. ``plan`` is None for a stack without a cluster."""
     for key in file.strange:
-        near = nearest(key, KEYS)
-        yield Finding.at(
-            (key,), NOTHING, "is not a key of a stack file", f"write {near} or take it out" if near else "take it out"
-        )
-    for key, near in _unread(file, plan):
-        if near:
-            yield Finding.at((f"{PROJECT}:{key}",), NOTHING, _UNREAD, f"write {PROJECT}:{near} or take it out")
+        suggestion = nearest(key, KEYS)
+        cure = f'did you mean "{suggestion}"?' if suggestion else "remove it"
+        yield Finding.at((key,), NOTHING, "is not a valid top-level key", cure)
+    for key, suggestion in _unused_keys(file, plan):
+        if suggestion:
+            yield Finding.at((f"{PROJECT}:{key}",), NOTHING, _UNUSED, f'did you mean "{PROJECT}:{suggestion}"?')
 
 
 def missing_secrets(file: StackFile, plan: Plan) -> Iterator[Finding]:
-    """Secrets that patches ask for and the stack does not have.
+    """Report secrets that patches use but the stack does not have.
 
-    Credentials of the platform may be missing: a stack file can be checked before they are there.
+    Platform credentials may be missing, so that a stack file can be checked before they are set.
     """
     credentials = PLATFORMS[plan.topology.platform.kind].cluster_secrets
     for name, source in sorted(plan.secrets.items()):
         if name not in credentials and file.lacks(name):
             cure = f"set it with `pulumi config set --secret {name} --stack {file.name}`"
-            yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, and {source} asks for it", cure)
+            yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, but {source} uses it", cure)
 
 
 def key_warnings(file: StackFile, plan: Plan | None) -> Iterator[Finding]:
-    """Keys that nothing reads: left over, or set before the patch that will ask for them."""
-    for key, near in _unread(file, plan):
-        if not near:
-            yield Finding.at((f"{PROJECT}:{key}",), NOTHING, _UNREAD, "take it out")
+    """Report unused keys. They may be obsolete, or set ahead of the patch that will use them."""
+    for key, suggestion in _unused_keys(file, plan):
+        if not suggestion:
+            yield Finding.at((f"{PROJECT}:{key}",), NOTHING, _UNUSED, "remove it")
 
 
-def _unread(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]]:
-    """Keys that nothing reads, each with the known one that it may be a slip of."""
+def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]]:
+    """Yield each unused key, with the known key that it may be a typo of."""
     known = {*PARTS, *(SECRETS if "foundation" in file.config else ())}
     if plan:
         known |= {IDENTITY, *plan.secrets, *PLATFORMS[plan.topology.platform.kind].secrets}

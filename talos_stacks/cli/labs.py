@@ -1,4 +1,4 @@
-"""Where the state of a stack is when a lab of it is up: inside, where a command from outside does not look."""
+"""Detect a running lab of a stack. Its state is separate, and commands outside the lab do not see it."""
 
 import json
 import os
@@ -9,22 +9,22 @@ from talos_stacks.pulumi_cli.processes import command_of
 
 
 def hint(stack: Stack) -> str:
-    """What to add to an error about the state of a stack; empty without a lab of it, and inside."""
-    if os.environ.get("LAB_STACK") == stack.name or not _is_up(stack):
+    """Return a hint to append to an error about the state, or "" if no lab is running or this runs inside it."""
+    if os.environ.get("LAB_STACK") == stack.name or not _is_lab_running(stack):
         return ""
     return (
-        f". A lab of {stack.name} is up and has a state of its own: for that one, run this in"
-        f" `make lab-shell STACK={stack.name}`, or after `.venv/bin/talos-stacks-lab run {stack.name} --`"
+        f". A lab of {stack.name} is running with its own state; to use that, run this command in"
+        f" `make lab-shell STACK={stack.name}`, or prefix it with `.venv/bin/talos-stacks-lab run {stack.name} --`"
     )
 
 
-def _is_up(stack: Stack) -> bool:
-    """Whether a lab noted its process in its folder, and that is still there."""
+def _is_lab_running(stack: Stack) -> bool:
+    """Return whether the process that the lab recorded in its folder is still running."""
     home = Path(os.environ.get("LAB_HOME") or stack.folder / ".lab")
     try:
-        noted = json.loads((home / stack.name / "run.json").read_text(encoding="utf-8"))
+        run_info = json.loads((home / stack.name / "run.json").read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return False
-    if not isinstance(noted, dict) or noted.get("ending"):
+    if not isinstance(run_info, dict) or run_info.get("ending"):
         return False
-    return isinstance(noted.get("pid"), int) and bool(command_of(noted["pid"]))
+    return isinstance(run_info.get("pid"), int) and bool(command_of(run_info["pid"]))

@@ -1,4 +1,4 @@
-"""The command `talos-stacks`: a table of commands, and what happens when one cannot do its work."""
+"""The command table, the top-level parser and error reporting of `talos-stacks`."""
 
 import argparse
 import importlib
@@ -9,41 +9,23 @@ from collections.abc import Sequence
 from keyword import iskeyword
 from pathlib import Path
 from types import ModuleType
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.terminal import paint
+from talos_stacks.cli.terminal import paint, say
 from talos_stacks.findings import FindingsError
 
-COMMANDS = (
-    "new",
-    "doctor",
-    "check",
-    "render",
-    "explain",
-    "diff",
-    "preview",
-    "comment",
-    "access",
-    "draw",
-    "cost",
-    "status",
-    "etcd",
-    "import",
-    "export",
-    "kubeadm",
-    "manifests",
-    "reset",
-    "replace",
-    "wipe",
-    "rotate-ca",
-    "rotate-token",
-    "destroy",
-    "completion",
-    "schema",
-)
-"""Modules with `add(parsers)`, which puts a parser into the table with `run(options) -> int` as its default."""
-_ABOUT = "Talos Linux clusters from one stack file each: what follows from it, what machines run, and who gets in."
+COMMAND_GROUPS = {
+    "Project": ("new", "doctor", "check", "manifests", "comment", "schema", "completion"),
+    "Inspect": ("render", "explain", "diff", "preview", "status", "draw", "cost"),
+    "Operate": ("access", "etcd", "reset", "replace", "wipe", "rotate-ca", "rotate-token", "destroy"),
+    "Migrate": ("import", "export", "kubeadm"),
+}
+"""The commands, under their headings in `--help`.
+
+Each names a module whose `add(parsers)` registers a parser with `run(options) -> int` as a default."""
+COMMANDS = tuple(name for names in COMMAND_GROUPS.values() for name in names)
+_ABOUT = "Validate, inspect and operate Talos Linux clusters defined in Pulumi stack files."
 _EPILOG = """examples:
   talos-stacks check
   talos-stacks render --stack lab
@@ -51,90 +33,110 @@ _EPILOG = """examples:
   talos-stacks diff --stack lab
 
 exit codes:
-  0  all is well
-  1  an error, wrong arguments among them
-  2  the command found something: differences, findings
+  0  success
+  1  error, including invalid arguments
+  2  the command found differences or findings
 
-NO_COLOR switches colours off. `talos-stacks COMMAND --help` says more of each command."""
+Run `talos-stacks COMMAND --help` for details. Set NO_COLOR to disable colored output."""
 
 
-class _Formatter(argparse.RawDescriptionHelpFormatter):
-    """Has room for the longest command: argparse forgets that commands are indented more than options."""
+class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
+    """Lists the commands by group, which argparse has no option for."""
 
-    def add_argument(self, action: argparse.Action) -> None:
-        super().add_argument(action)
-        self._action_max_length = max(self._action_max_length, max(map(len, COMMANDS)) + 4)
+    def _format_action(self, action: argparse.Action) -> str:
+        if not isinstance(action, argparse._SubParsersAction):
+            return super()._format_action(action)
+        summaries = {choice.dest: choice.help for choice in action._choices_actions}
+        width = max(map(len, COMMANDS))
+        return "\n".join(
+            f"  {heading}:\n"
+            + "".join(f"    {name:{width}}  {summaries[name]}\n" for name in names if name in summaries)
+            for heading, names in COMMAND_GROUPS.items()
+        )
+
+
+class _PrintVersion(argparse.Action):
+    """Like argparse's version action, but only reads the package metadata, which is slow, when it is used."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> NoReturn:
+        from importlib.metadata import version
+
+        say(f"{parser.prog} {version('talos-stacks')}")
+        parser.exit()
 
 
 class _Parser(argparse.ArgumentParser):
-    """Ends with 1 where arguments are wrong: 2 means that a command found something."""
+    """Exits with 1 for invalid arguments. The default of 2 is reserved for findings."""
 
     def error(self, message: str) -> NoReturn:
-        self.exit(1, f"{self.prog}: {message}; `{self.prog} --help` shows its usage\n")
+        self.exit(1, f"{self.prog}: {message}; see `{self.prog} --help`\n")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run a command and return its exit code. Whatever goes wrong is said on stderr, without a traceback."""
+    """Run a command and return its exit code. Errors go to stderr, without a traceback."""
     try:
-        options = _parsed(sys.argv[1:] if arguments is None else arguments)
+        options = _parse_arguments(sys.argv[1:] if arguments is None else arguments)
         code: int = options.run(options)
         return code
-    except BrokenPipeError:  # nobody reads on, so there is nobody to tell
+    except BrokenPipeError:  # the reader is gone, so the entry point exits silently
         raise
-    except Exception as error:  # an error that reaches this far still ends in one sentence
-        return _failed(error)
+    except Exception as error:  # unexpected errors also get one line instead of a traceback
+        return _report_error(error)
 
 
 def load(arguments: Sequence[str]) -> Sequence[str]:
-    """Load the modules of the command that is asked for, of all where it is none; return their names."""
-    found = arguments[:1] if arguments and arguments[0] in COMMANDS else COMMANDS
-    for name in found:
-        _module(name)
-    return found
+    """Import the modules that the arguments need, and return their command names. Help and errors need them all."""
+    if arguments and arguments[0] == "--version":
+        return ()
+    names = arguments[:1] if arguments and arguments[0] in COMMANDS else COMMANDS
+    for name in names:
+        _import_command(name)
+    return names
 
 
-def _module(name: str) -> ModuleType:
-    """Return a command's module; one that Python keeps the name of for itself has an underscore behind it."""
+def _import_command(name: str) -> ModuleType:
+    """Import a command's module. Python keywords get a trailing underscore (`import_`)."""
     return importlib.import_module(f"{__package__}.{name.replace('-', '_')}{'_' * iskeyword(name)}")
 
 
-def _parsed(arguments: Sequence[str]) -> argparse.Namespace:
-    """The options; a command after its options is shown at its place."""
-    found = parser(load(arguments))
-    at = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
-    if at and arguments[0].startswith("--") and arguments[0] != "--help":
-        moved = shlex.join([found.prog, arguments[at], *arguments[:at], *arguments[at + 1 :]])
-        found.error(f"options follow the command: `{moved}`")
-    return found.parse_args(arguments)
+def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
+    """Parse the arguments. If options precede the command, the error shows the corrected command line."""
+    root = parser(load(arguments))
+    position = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
+    if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--version"):
+        corrected = shlex.join([root.prog, arguments[position], *arguments[:position], *arguments[position + 1 :]])
+        root.error(f"options must follow the command: `{corrected}`")
+    return root.parse_args(arguments)
 
 
 def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
-    """The parser of some commands."""
-    result = _Parser(
+    """Build the top-level parser with the given commands."""
+    root = _Parser(
         prog="talos-stacks",
         description=_ABOUT,
         epilog=_EPILOG,
-        formatter_class=_Formatter,
+        formatter_class=_HelpFormatter,
         allow_abbrev=False,
     )
-    parsers = result.add_subparsers(metavar="COMMAND", dest="command", required=True)
+    root.add_argument("--version", action=_PrintVersion, nargs=0, help="show the version and exit")
+    parsers = root.add_subparsers(title="commands", metavar="COMMAND", dest="command", required=True)
     for name in commands:
-        _module(name).add(parsers)
-    return result
+        _import_command(name).add(parsers)
+    return root
 
 
-def _failed(error: Exception) -> int:
-    said = str(error) if isinstance(error, CliError | FindingsError) else _unexpected(error)
-    lines = said.splitlines() or [type(error).__name__]
+def _report_error(error: Exception) -> int:
+    message = str(error) if isinstance(error, CliError | FindingsError) else _describe_unexpected(error)
+    lines = message.splitlines() or [type(error).__name__]
     sys.stderr.write(f"{paint('error:', 'red', sys.stderr)} {lines[0]}\n")
     for line in lines[1:]:
         sys.stderr.write(f"  {line}\n")
     return 1
 
 
-def _unexpected(error: Exception) -> str:
+def _describe_unexpected(error: Exception) -> str:
     if isinstance(error, OSError) and error.strerror:
         return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
-    # The error's own text may quote a secret, so only its kind and place are shown.
+    # The exception's text may quote a secret, so only its type and location are shown.
     frame = traceback.extract_tb(error.__traceback__)[-1]
-    return f"an internal error: {type(error).__name__} in {Path(frame.filename).name} line {frame.lineno}"
+    return f"internal error: {type(error).__name__} in {Path(frame.filename).name} line {frame.lineno}"

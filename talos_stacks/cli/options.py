@@ -1,4 +1,4 @@
-"""Options that several commands share, and how a command is added to the parser."""
+"""Register commands, add the options that they share, and resolve `--project` and `--stack`."""
 
 import argparse
 import os
@@ -10,39 +10,52 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stack import Stack
 from talos_stacks.project import find_project, is_project
 
-if TYPE_CHECKING:  # what reads files is loaded late: `status` starts the engine before
+if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
     from talos_stacks.cli.stackfile import StackFile
 
-EXIT_CODES = "exit codes:\n  0  all is well\n  1  an error, which stderr explains"
+EXIT_CODES = "exit codes:\n  0  success\n  1  error; see stderr"
+SINGLE_STACK = "$PULUMI_STACK, or lab"
+"""The default of `--stack` in the help of commands that work on one stack."""
 Parsers: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 
 
 def command(
-    parsers: Parsers, name: str, run: Callable[[argparse.Namespace], int], *, summary: str, about: str, epilog: str
+    parsers: Parsers,
+    name: str,
+    run: Callable[[argparse.Namespace], int],
+    *,
+    summary: str,
+    about: str,
+    epilog: str,
+    with_project: bool = True,
 ) -> argparse.ArgumentParser:
-    """Add a command with the options that every command has; `about` and `epilog` keep their line breaks.
+    """Register a command and return its parser. `about` and `epilog` keep their line breaks.
 
-    An `epilog` that says nothing of exit codes goes on with the usual ones.
+    The default exit codes are appended to an `epilog` that lists none.
     """
-    parser = _parser(parsers, name, summary, about, epilog)
+    parser = _add_parser(parsers, name, summary, about, epilog)
     parser.set_defaults(run=run)
-    parser.add_argument(
-        "--project",
-        type=Path,
-        metavar="DIR",
-        help="the checkout with the stack files (default: the one you are in, else the one it is installed from)",
-    )
+    if with_project:
+        parser.add_argument(
+            "--project",
+            type=Path,
+            metavar="DIR",
+            help="the project with the stack files (default: the nearest one from the current directory upward,"
+            " or the checkout that talos-stacks is installed from)",
+        )
     return parser
 
 
 def group(parsers: Parsers, name: str, modules: Iterable[Any], *, summary: str, about: str, epilog: str) -> None:
-    """Add a command that has commands of its own: what the `add` of each module puts there."""
-    found = _parser(parsers, name, summary, about, epilog).add_subparsers(metavar="COMMAND", dest=name, required=True)
+    """Register a command with subcommands, which the `add` function of each module provides."""
+    subparsers = _add_parser(parsers, name, summary, about, epilog).add_subparsers(
+        metavar="COMMAND", dest=name, required=True
+    )
     for module in modules:
-        module.add(found)
+        module.add(subparsers)
 
 
-def _parser(parsers: Parsers, name: str, summary: str, about: str, epilog: str) -> argparse.ArgumentParser:
+def _add_parser(parsers: Parsers, name: str, summary: str, about: str, epilog: str) -> argparse.ArgumentParser:
     return parsers.add_parser(
         name,
         help=summary,
@@ -54,70 +67,74 @@ def _parser(parsers: Parsers, name: str, summary: str, about: str, epilog: str) 
 
 
 def stack_option(parser: argparse.ArgumentParser, default: str = "all stacks") -> None:
-    """Add --stack; `default` says in the help what is taken without it."""
+    """Add --stack. `default` describes the default in the help."""
     parser.add_argument(
-        "--stack", metavar="NAME", action=_Once, help=f"the stack of Pulumi.NAME.yaml (default: {default})"
+        "--stack", metavar="NAME", action=_StoreOnce, help=f"the stack defined in Pulumi.NAME.yaml (default: {default})"
     )
 
 
-class _Once(argparse.Action):
-    """Takes a name that is not empty, and only one: the last of two would be taken in silence."""
+class _StoreOnce(argparse.Action):
+    """Rejects an empty or repeated value. By default, argparse silently keeps the last one."""
 
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, values: Any, option: str | None = None
     ) -> None:
         if getattr(namespace, self.dest) is not None:
-            parser.error(f"{option} names one stack, or leave it out for the default")
+            parser.error(f"{option} can be given only once; name one stack, or omit it for the default")
         if not values:
-            parser.error(f"{option} is empty: name a stack, or leave it out for the default")
+            parser.error(f"{option} is empty; name a stack, or omit it for the default")
         setattr(namespace, self.dest, values)
 
 
 def node_option(parser: argparse.ArgumentParser) -> None:
-    """Add --node, which can be given more than once."""
-    parser.add_argument("--node", metavar="NAME", action="append", default=[], help="only this node; repeatable")
+    """Add the repeatable --node."""
+    parser.add_argument("--node", metavar="NAME", action="append", default=[], help="limit to this node; repeatable")
 
 
 def talosconfig_option(parser: argparse.ArgumentParser) -> None:
     """Add --talosconfig."""
-    parser.add_argument("--talosconfig", type=Path, metavar="FILE", help="credentials, in place of the state's")
+    parser.add_argument(
+        "--talosconfig", type=Path, metavar="FILE", help="use these credentials instead of those in the Pulumi state"
+    )
 
 
-def output_option(parser: argparse.ArgumentParser, *more: str) -> None:
-    """Add --output, with what there is beside text and JSON."""
-    parser.add_argument("--output", choices=("text", "json", *more), default="text", help="default: text")
+def output_option(parser: argparse.ArgumentParser, *extra_formats: str) -> None:
+    """Add --output, with text, JSON and any extra formats."""
+    parser.add_argument(
+        "--output", choices=("text", "json", *extra_formats), default="text", help="output format (default: text)"
+    )
 
 
 def project(options: argparse.Namespace) -> Path:
-    """The checkout: what --project names, else the nearest folder upwards, else the one this program lies in.
+    """Return the project folder: --project, or the nearest project upward, or the checkout of this program.
 
-    Raises CliError where it is none, or its Pulumi.yaml is broken.
+    Raises CliError if that is not a project, or if its Pulumi.yaml is invalid.
     """
     from talos_stacks.cli import projectfile
 
-    found = _checkout(options)
-    projectfile.check(found)
-    return found.resolve()
+    folder = _project_folder(options)
+    projectfile.check(folder)
+    return folder.resolve()
 
 
-def _checkout(options: argparse.Namespace) -> Path:
+def _project_folder(options: argparse.Namespace) -> Path:
     if options.project is not None and not is_project(options.project):
-        raise CliError(f"{options.project} is not a checkout of talos-stacks: it needs Pulumi.yaml and patches/")
-    found = options.project or _nearest()
-    if not is_project(found):
-        raise CliError(f"there is no project in {Path.cwd()} or above it: `talos-stacks new` makes one")
-    return Path(found)
+        raise CliError(f"{options.project} is not a talos-stacks project: it needs Pulumi.yaml and patches/")
+    folder = options.project or _nearest_project()
+    if not is_project(folder):
+        raise CliError(f"there is no project in {Path.cwd()} or above it; create one with `talos-stacks new`")
+    return Path(folder)
 
 
-def _nearest() -> Path:
+def _nearest_project() -> Path:
     try:
         return find_project()
     except FileNotFoundError:
-        raise CliError("the folder that you are in is gone: change to another one") from None
+        raise CliError("the current directory no longer exists; change to another one") from None
 
 
 def selected(options: argparse.Namespace, *, clusters: bool = True) -> tuple["StackFile", ...]:
-    """The stack that --stack names, or all of them, where ``clusters`` those that have one."""
+    """Read the stack that --stack names, or else all stacks. With ``clusters``, "all" skips those without a cluster."""
     from talos_stacks.cli.stackfile import read
 
     folder = project(options)
@@ -126,26 +143,26 @@ def selected(options: argparse.Namespace, *, clusters: bool = True) -> tuple["St
 
 
 def names(options: argparse.Namespace) -> tuple[str, ...]:
-    """The name that --stack gives, or those of all stacks."""
+    """Return the name given with --stack, or the names of all stacks."""
     from talos_stacks.topology import stackfile
 
     if options.stack:
         return (options.stack,)
     folder = project(options)
-    found = stackfile.names(folder)
-    if not found:
-        raise CliError(f"there is no stack file in {folder}: write Pulumi.NAME.yaml, from one of the examples")
-    return found
+    stack_names = stackfile.names(folder)
+    if not stack_names:
+        raise CliError(f"there is no stack file in {folder}; create Pulumi.NAME.yaml from one of the examples")
+    return stack_names
 
 
 def named(options: argparse.Namespace) -> Stack:
-    """The stack that --stack names, else PULUMI_STACK, else `lab`."""
+    """Return the stack that --stack or PULUMI_STACK names, or else `lab`, without reading its file."""
     name = options.stack or os.environ.get("PULUMI_STACK") or "lab"
-    return Stack(name, _checkout(options).resolve() / f"Pulumi.{name}.yaml")
+    return Stack(name, _project_folder(options).resolve() / f"Pulumi.{name}.yaml")
 
 
 def one(options: argparse.Namespace) -> "StackFile":
-    """The same, read."""
+    """Read the stack that --stack or PULUMI_STACK names, or else `lab`."""
     from talos_stacks.cli.stackfile import read
 
     return read(named(options).name, project(options))

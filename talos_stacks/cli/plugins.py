@@ -1,4 +1,4 @@
-"""The plugins of the providers, which the engine starts: where they are, and in which version."""
+"""Locate Pulumi provider plugins and their versions."""
 
 import os
 import shutil
@@ -11,11 +11,11 @@ PACKAGES = {
     "proxmoxve": "pulumi-proxmoxve",
     "scaleway": "pulumiverse-scaleway",
 }
-"""The packages of the providers, each of which decides on the version of its plugin."""
+"""The Python SDK of each provider. Its version determines the plugin's version."""
 
 
 def find(name: str = "talos") -> Path | None:
-    """Return a provider's plugin on PATH, else the one that the engine has installed for its package, else None."""
+    """Return a provider's plugin from PATH, or else the matching version that Pulumi installed, or else None."""
     program = f"pulumi-resource-{name}"
     if path := shutil.which(program):
         return Path(path)
@@ -25,7 +25,7 @@ def find(name: str = "talos") -> Path | None:
 
 
 def package_version(name: str = "talos") -> str:
-    """Return the version of a provider's SDK, which is the plugin's own; empty where it is not installed."""
+    """Return the version of a provider's SDK, which is also its plugin's, or "" if the SDK is not installed."""
     try:
         return version(PACKAGES[name])
     except PackageNotFoundError:

@@ -1,4 +1,4 @@
-"""Pulumi.yaml: whether the engine could run this program by it."""
+"""Validate Pulumi.yaml."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -16,36 +16,36 @@ _RUNTIME = "python"
 
 
 def check(folder: Path) -> None:
-    """Raise CliError with everything that is wrong with the project file in a folder."""
+    """Raise CliError with all problems in a project's Pulumi.yaml."""
     try:
-        keys = _keys(folder / FILE)
+        keys = _read_keys(folder / FILE)
     except ConfigError as error:
         (problem,) = error.problems
-        raise CliError(f"{Place(FILE, problem.line)}: is not YAML: {problem.message}") from None
+        raise CliError(f"{Place(FILE, problem.line)}: is not valid YAML: {problem.message}") from None
     except UnicodeDecodeError:
         raise CliError(f"{FILE}: is not UTF-8 text") from None
     except OSError as error:
         raise CliError(f"{FILE}: cannot be read: {error.strerror}") from None
-    if found := list(_wrong(keys)):
-        raise CliError("\n".join(found))
+    if problems := list(_find_problems(keys)):
+        raise CliError("\n".join(problems))
 
 
-def _keys(path: Path) -> Mapping[str, Entry]:
+def _read_keys(path: Path) -> Mapping[str, Entry]:
     root = next(iter(roots(path.read_text(encoding="utf-8-sig"))), None)
     if root is None or not isinstance(root.node, MappingNode):
-        raise CliError(f"{FILE}: holds no project: it must be a map with the keys name and runtime")
+        raise CliError(f"{FILE}: must be a map with the keys name and runtime")
     return {name: entry for name, (entry, _) in keys_of(root, root.node).items()}
 
 
-def _wrong(keys: Mapping[str, Entry]) -> Iterator[str]:
+def _find_problems(keys: Mapping[str, Entry]) -> Iterator[str]:
     name = keys.get("name")
     if name is None or name.text != PROJECT:
-        yield f"{_place(name)}: the project's name must be {PROJECT}, with which keys of stack files begin"
+        yield f"{_location(name)}: the project's name must be {PROJECT}, which is the prefix of the stack files' keys"
     runtime = keys.get("runtime")
-    named = runtime.get("name") or runtime if runtime else None
-    if named is None or named.text != _RUNTIME:
-        yield f"{_place(named)}: the project's runtime must be {_RUNTIME}"
+    runtime_name = runtime.get("name") or runtime if runtime else None
+    if runtime_name is None or runtime_name.text != _RUNTIME:
+        yield f"{_location(runtime_name)}: the project's runtime must be {_RUNTIME}"
 
 
-def _place(entry: Entry | None) -> str:
+def _location(entry: Entry | None) -> str:
     return str(Place(FILE, entry.line if entry else None))

@@ -1,4 +1,4 @@
-"""`talos-stacks render`: what the files of a stack turn into, in a folder, touching nothing else."""
+"""`talos-stacks render`: write each node's patches and machine config to a directory."""
 
 import argparse
 import json
@@ -13,6 +13,7 @@ from talos_stacks.cli.render_output import MANIFEST, Rendering, write
 from talos_stacks.cli.rendered_configs import Prepared, prepare
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.terminal import say, say_json, warn
+from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import written
 from talos_stacks.machineconfig.placeholder import all_shown
@@ -23,20 +24,20 @@ from talos_stacks.topology import Node
 FINAL = "final.yaml"
 ORIGINS = "origins.json"
 SECRETS = "secrets.json"
-"""The places of what depends on a secret, in a list, where it is not marked in the configuration."""
-_ABOUT = """Write each node's rendered patches and its final configuration into a folder. No engine, no credentials and
-no network are needed.
+"""The paths of the values that depend on a secret. It is needed when the config shows no placeholders."""
+_ABOUT = """Write each node's rendered patches and final machine config to a directory. This needs no Pulumi,
+credentials or network access, and the same input always gives the same bytes.
 
-  <node>/patches/NN-<level>-<file>   the patches in the order in which they apply
-  <node>/final.yaml                  what the machine gets
-  <node>/origins.json                which file and line set each value
+  <node>/patches/NN-<level>-<file>   the patches, in the order in which they apply
+  <node>/final.yaml                  the machine config that the node receives
+  <node>/origins.json                the file and line that set each value
 
-Either all of it is written or nothing, and only files that have changed. With --node the renderings of other nodes
-stay as they are.
+Either everything is written or nothing. Unchanged files are not touched, and obsolete files are
+removed. With --node, the files of other nodes are kept.
 
-Secrets are placeholders, such as <certs.os.key> and <secret registryPassword>. With --show-secrets they are taken from
-the stack's state and its encrypted configuration; then only you can read the files, and <node>/secrets.json says where
-the secrets are in them."""
+Secrets appear as placeholders, such as <certs.os.key> and <secret registryPassword>. --show-secrets
+reads the real values from the Pulumi state and the stack's config. Only you can then read the files,
+and <node>/secrets.json lists the paths of the secrets."""
 _EPILOG = """examples:
   talos-stacks render                          all stacks, into out/<stack>
   talos-stacks render --stack lab --out /tmp/a
@@ -44,17 +45,20 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Add the command."""
+    """Register the command."""
     parser = command(
-        parsers, "render", run, summary="write patches and final configurations", about=_ABOUT, epilog=_EPILOG
+        parsers, "render", run, summary="write rendered patches and machine configs", about=_ABOUT, epilog=_EPILOG
     )
     stack_option(parser)
     node_option(parser)
     parser.add_argument(
-        "--out", type=Path, metavar="DIR", help="where to (default: out/<stack>); with all stacks, DIR/<stack>"
+        "--out",
+        type=Path,
+        metavar="DIR",
+        help="the output directory; without --stack, DIR/<stack> (default: out/<stack>)",
     )
     parser.add_argument(
-        "--show-secrets", action="store_true", help="real secrets instead of placeholders; the files get mode 0600"
+        "--show-secrets", action="store_true", help="write real secrets instead of placeholders, with file mode 0600"
     )
     parser.add_argument(
         "--origins",
@@ -66,41 +70,40 @@ def add(parsers: Parsers) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Render the selected stacks, all of them or none."""
+    """Render the selected stacks, either all or none."""
     stacks = selected(options)
     if options.node and len(stacks) > 1:
-        raise CliError("--node needs --stack: the names of nodes are a stack's own")
-    prepared = [_prepared(stack, options) for stack in stacks]
+        raise CliError("--node needs --stack, because node names are specific to a stack")
+    prepared_stacks = [_prepare_stack(stack, options) for stack in stacks]
     renderings: list[Rendering] = []
-    made: list[dict[str, Any]] = []
-    for each in prepared:
-        for warning in each.plan.warnings:
-            warn(f"{each.stack}: {warning}")
-        nodes = each.nodes(options.node)
-        folder = _target(options, each.stack)
-        files = rendering(each, nodes, options)
+    summaries: list[dict[str, Any]] = []
+    for prepared in prepared_stacks:
+        for warning in prepared.plan.warnings:
+            warn(f"{prepared.stack}: {warning}")
+        nodes = prepared.nodes(options.node)
+        folder = _output_folder(options, prepared.stack)
+        files = _render_files(prepared, nodes, options)
         renderings.append(Rendering(folder, files, is_part=bool(options.node)))
-        made.append({"stack": each.stack, "folder": str(folder), "nodes": [node.name for node in nodes]})
+        summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": [node.name for node in nodes]})
     write(renderings, secret=options.show_secrets)
     if options.output == "json":
-        say_json(made)
+        say_json(summaries)
         return 0
-    for each_made, written_to in zip(made, renderings, strict=True):
-        count = len(each_made["nodes"])
-        say(f"{each_made['stack']}: {count} {'node' if count == 1 else 'nodes'} in {_shown(written_to.folder)}")
+    for summary, result in zip(summaries, renderings, strict=True):
+        say(f"{summary['stack']}: {plural(len(summary['nodes']), 'node')} in {_display_path(result.folder)}")
     return 0
 
 
-def _prepared(stack: StackFile, options: argparse.Namespace) -> Prepared:
+def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> Prepared:
     if not options.show_secrets:
         return prepare(stack)
-    from talos_stacks.cli import state  # loads the client of machines
+    from talos_stacks.cli import state  # imports the Talos client, which is slow
 
     return prepare(stack, state=state.read(stack))
 
 
-def rendering(prepared: Prepared, nodes: tuple[Node, ...], options: argparse.Namespace) -> dict[str, str]:
-    """Every file of a rendering by its path, the same bytes for the same input."""
+def _render_files(prepared: Prepared, nodes: tuple[Node, ...], options: argparse.Namespace) -> dict[str, str]:
+    """Return the content of each file of a rendering, by relative path."""
     hide = (lambda text: text) if options.show_secrets else all_shown
     manifest = {
         "stack": prepared.stack,
@@ -124,29 +127,29 @@ def rendering(prepared: Prepared, nodes: tuple[Node, ...], options: argparse.Nam
 
 
 def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
-    """Patches with the names of their files, numbered in the order in which they apply."""
+    """Yield each patch with its file name, numbered in the order in which the patches apply."""
     for number, patch in enumerate(patches, 1):
         yield f"{number:02}-{patch.source.replace('/', '-').removesuffix('.j2')}", patch
 
 
 def origins_table(origins: Origins) -> dict[str, Mapping[str, list[str]]]:
-    """For each place the files and lines behind its value, the one that counts first; no value is in it."""
+    """Return each path's origins, the effective one first. The table contains no values."""
     return {
         "set": {written(title, path): _newest_first(steps) for title, path, _, steps in origins.all()},
         "removed": {written(title, path): _newest_first(steps) for title, path, steps in origins.removed},
     }
 
 
-def _target(options: argparse.Namespace, stack: str) -> Path:
+def _output_folder(options: argparse.Namespace, stack: str) -> Path:
     if options.out is None:
         return project(options) / "out" / stack
     out = Path(options.out.absolute())
     return out if options.stack else out / stack
 
 
-def _shown(folder: Path) -> str:
-    here = Path.cwd()
-    return str(folder.relative_to(here)) if folder.is_relative_to(here) else str(folder)
+def _display_path(folder: Path) -> str:
+    cwd = Path.cwd()
+    return str(folder.relative_to(cwd)) if folder.is_relative_to(cwd) else str(folder)
 
 
 def _newest_first(steps: Steps) -> list[str]:

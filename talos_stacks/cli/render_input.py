@@ -1,4 +1,4 @@
-"""Reads back what `render` wrote."""
+"""Read the directories that `render` wrote."""
 
 import json
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ from talos_stacks.machinery import ConfigError
 
 @dataclass(frozen=True)
 class RenderedNode:
-    """One node: its final configuration, and where its values come from if that was written."""
+    """One node's final machine config, and its origins if they were written."""
 
     made: Compared
     origins: Mapping[str, Any] | None
@@ -26,52 +26,54 @@ class RenderedNode:
 
 @dataclass(frozen=True)
 class Folder:
-    """The rendering of one stack; `secrets` is `redacted` or `shown`."""
+    """The rendering of one stack. `secrets` is `redacted` or `shown`."""
 
     secrets: str
     nodes: Mapping[str, RenderedNode]
 
     @classmethod
     def empty(cls) -> "Folder":
-        """The rendering of a stack that is not there."""
+        """Return the rendering of a stack that does not exist."""
         return cls("redacted", {})
 
 
 def read(folder: Path) -> dict[str, Folder]:
-    """The renderings in a folder, by stack: the folder itself, or every one in it. Raises CliError without any."""
-    places = [folder] if (folder / MANIFEST).is_file() else sorted(path.parent for path in folder.glob(f"*/{MANIFEST}"))
-    if not places:
-        raise CliError(f"{folder} holds no rendering; `talos-stacks render --out {folder}` makes one")
-    return dict(map(_rendering, places))
+    """Return the renderings in a directory or its subdirectories, by stack. Raises CliError if there are none."""
+    folders = (
+        [folder] if (folder / MANIFEST).is_file() else sorted(path.parent for path in folder.glob(f"*/{MANIFEST}"))
+    )
+    if not folders:
+        raise CliError(f"{folder} contains no rendering; create one with `talos-stacks render --out {folder}`")
+    return dict(map(_read_rendering, folders))
 
 
-def _rendering(folder: Path) -> tuple[str, Folder]:
+def _read_rendering(folder: Path) -> tuple[str, Folder]:
     try:
         manifest = json.loads((folder / MANIFEST).read_text(encoding="utf-8"))
         # Format 1 calls redacted secrets "masked", and always has origins.
         secrets = "shown" if manifest["secrets"] == "shown" else "redacted"
         has_origins = bool(manifest.get("origins", True))
         nodes = {
-            path.parent.name: _node(path.parent, secrets == "shown", has_origins)
+            path.parent.name: _read_node(path.parent, secrets == "shown", has_origins)
             for path in sorted(folder.glob(f"*/{FINAL}"))
         }
         return str(manifest["stack"]), Folder(secrets, nodes)
     except (OSError, ValueError, LookupError, TypeError, ConfigError):
-        raise CliError(f"the rendering in {folder} cannot be read; make it again") from None
+        raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 
 
-def _node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedNode:
-    made = documents((folder / FINAL).read_text(encoding="utf-8"))
-    places = _places(made, folder) if shows_secrets else marked_places(made)
-    return RenderedNode(from_places(made, places), _json(folder / ORIGINS) if has_origins else None)
+def _read_node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedNode:
+    config = documents((folder / FINAL).read_text(encoding="utf-8"))
+    places = _secret_places(config, folder) if shows_secrets else marked_places(config)
+    return RenderedNode(from_places(config, places), _read_json(folder / ORIGINS) if has_origins else None)
 
 
-def _places(made: Documents, folder: Path) -> frozenset[Place]:
-    known = {written(*place): place for place in places(made)}
+def _secret_places(config: Documents, folder: Path) -> frozenset[Place]:
+    by_text = {written(*place): place for place in places(config)}
     # Format 1 lists the paths of secrets in origins.json only.
-    paths = _json(folder / SECRETS) if (folder / SECRETS).exists() else _json(folder / ORIGINS)["secret"]
-    return frozenset(known[path] for path in paths)
+    paths = _read_json(folder / SECRETS) if (folder / SECRETS).exists() else _read_json(folder / ORIGINS)["secret"]
+    return frozenset(by_text[path] for path in paths)
 
 
-def _json(file: Path) -> Any:
+def _read_json(file: Path) -> Any:
     return json.loads(file.read_text(encoding="utf-8"))

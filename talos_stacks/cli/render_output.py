@@ -1,4 +1,4 @@
-"""Puts renderings into their folders: all of them or none, and only the files that are not there yet as they are."""
+"""Write renderings to their directories: all or none, and without touching unchanged files."""
 
 import os
 import shutil
@@ -12,128 +12,130 @@ from pathlib import Path
 from talos_stacks.cli.errors import CliError
 
 MANIFEST = "rendering.json"
-"""The file that tells a folder made here from any other."""
+"""The file that marks a directory as a rendering."""
 
 
 @dataclass(frozen=True)
 class Rendering:
-    """The files of one rendering by their path in its folder, and whether they are some of the nodes alone."""
+    """The files of one rendering, by relative path. ``is_part`` means that it covers only some nodes."""
 
     folder: Path
     files: Mapping[str, str] = field(repr=False)
     is_part: bool = False
 
     def check(self) -> None:
-        """Raise CliError where the folder holds something that is not a rendering, or not the rest of this one."""
+        """Raise CliError if the directory is not a rendering, or is incompatible with this partial one."""
         if self.folder.exists() and not self.folder.is_dir():
-            raise CliError(f"{self.folder} is a file; name a folder with --out")
+            raise CliError(f"{self.folder} is a file; choose a directory with --out")
         manifest = self.folder / MANIFEST
         if self.folder.is_dir() and any(self.folder.iterdir()) and not manifest.is_file():
-            raise CliError(f"{self.folder} holds something that is not a rendering; name another folder with --out")
+            raise CliError(
+                f"{self.folder} contains something that is not a rendering; choose another directory with --out"
+            )
         if self.is_part and manifest.is_file() and manifest.read_text(encoding="utf-8") != self.files[MANIFEST]:
             raise CliError(
-                f"{self.folder} holds a rendering of another stack, or one made with other options: one that shows"
-                " secrets where this does not, or has origins; leave --node out, or name another folder with --out"
+                f"{self.folder} contains a rendering of another stack, or one with different --show-secrets or"
+                " --origins options; omit --node, or choose another directory with --out"
             )
 
-    def is_there(self, mode: int) -> bool:
-        """Whether the folder holds it already, with the mode that its files are to have."""
+    def is_current(self, mode: int) -> bool:
+        """Return whether the directory already has exactly these files, with the given mode."""
         if not self.folder.is_dir() or self.folder.stat().st_mode & 0o777 & ~(mode | 0o111):
             return False
-        return {*self._before} - {*self._others} == self.files.keys() and all(
-            self._is_kept(name, mode) for name in self.files
+        return {*self._existing} - {*self._other_node_files} == self.files.keys() and all(
+            self._is_unchanged(name, mode) for name in self.files
         )
 
     def stage(self, new: Path, mode: int) -> None:
-        """Put everything into a folder beside the one where it belongs, and other nodes of before with it."""
-        names = (*self.files, *self._others)
+        """Build the complete new directory at ``new``, reusing unchanged files and those of other nodes."""
+        names = (*self.files, *self._other_node_files)
         for folder in sorted({(new / name).parent for name in names}):
             folder.mkdir(parents=True, exist_ok=True)
         for name in names:
-            if name not in self.files or self._is_kept(name, mode):
-                _keep(self.folder / name, new / name)
+            if name not in self.files or self._is_unchanged(name, mode):
+                _link_or_copy(self.folder / name, new / name)
             else:
                 (new / name).write_text(self.files[name], encoding="utf-8", newline="\n")
 
     @cached_property
-    def _before(self) -> tuple[str, ...]:
-        """What is there, and no folder."""
-        return tuple(_below(self.folder, ""))
+    def _existing(self) -> tuple[str, ...]:
+        """The relative paths of the files in the directory."""
+        return tuple(_walk(self.folder, ""))
 
     @cached_property
-    def _others(self) -> tuple[str, ...]:
-        """The files of nodes that this is not about."""
-        own = {name.partition("/")[0] for name in self.files}
+    def _other_node_files(self) -> tuple[str, ...]:
+        """The existing files of nodes that a partial rendering does not cover."""
+        own_nodes = {name.partition("/")[0] for name in self.files}
         return tuple(
-            name for name in self._before if self.is_part and "/" in name and name.partition("/")[0] not in own
+            name for name in self._existing if self.is_part and "/" in name and name.partition("/")[0] not in own_nodes
         )
 
-    def _is_kept(self, name: str, mode: int) -> bool:
-        """Whether a file is there as it is to be."""
+    def _is_unchanged(self, name: str, mode: int) -> bool:
+        """Return whether a file already has the right content and mode."""
         path = self.folder / name
         try:
-            found = path.lstat().st_mode
-            return found == stat.S_IFREG | mode and path.read_bytes() == self.files[name].encode()
+            current_mode = path.lstat().st_mode
+            return current_mode == stat.S_IFREG | mode and path.read_bytes() == self.files[name].encode()
         except OSError:
             return False
 
 
 def write(renderings: Sequence[Rendering], *, secret: bool) -> None:
-    """Put renderings in place of those of before; what cannot be written leaves all of those as they were.
+    """Replace the previous renderings. If any write fails, all of them stay as they were.
 
-    A rendering that is there already is not touched, and a file of another one only where it is different. With
-    `secret` the files are for this user alone. Raises CliError and OSError.
+    Unchanged renderings and files are not touched. With `secret`, only the user can read the files. Raises CliError
+    and OSError.
     """
     for rendering in renderings:
         rendering.check()
-    before = os.umask(0o077)
-    mask = 0o077 if secret else before
+    umask = os.umask(0o077)
+    mask = 0o077 if secret else umask
     os.umask(mask)
     mode = 0o666 & ~mask
-    beside: dict[Path, Rendering] = {}
+    staged: dict[Path, Rendering] = {}
     try:
         for rendering in renderings:
-            if rendering.is_there(mode):
+            if rendering.is_current(mode):
                 continue
             rendering.folder.parent.mkdir(parents=True, exist_ok=True)
-            place = Path(tempfile.mkdtemp(prefix=".rendering-", dir=rendering.folder.parent))
-            beside[place] = rendering
-            rendering.stage(place / "new", mode)
-        _swap(beside)
+            staging = Path(tempfile.mkdtemp(prefix=".rendering-", dir=rendering.folder.parent))
+            staged[staging] = rendering
+            rendering.stage(staging / "new", mode)
+        _swap(staged)
     finally:
-        for place in beside:
-            shutil.rmtree(place, ignore_errors=True)
-        os.umask(before)
+        for staging in staged:
+            shutil.rmtree(staging, ignore_errors=True)
+        os.umask(umask)
 
 
-def _below(folder: Path, prefix: str) -> Iterator[str]:
+def _walk(folder: Path, prefix: str) -> Iterator[str]:
     if folder.is_dir():
         with os.scandir(folder) as entries:
             for entry in entries:
                 if entry.is_dir(follow_symlinks=False):
-                    yield from _below(Path(entry.path), f"{prefix}{entry.name}/")
+                    yield from _walk(Path(entry.path), f"{prefix}{entry.name}/")
                 else:
                     yield f"{prefix}{entry.name}"
 
 
-def _keep(old: Path, new: Path) -> None:
-    """The same file in another folder, a copy where the file system has no links."""
+def _link_or_copy(old: Path, new: Path) -> None:
+    """Hard-link a file, or copy it if the file system does not support that."""
     try:
         os.link(old, new, follow_symlinks=False)
     except OSError:
         shutil.copy2(old, new, follow_symlinks=False)
 
 
-def _swap(beside: Mapping[Path, Rendering]) -> None:
+def _swap(staged: Mapping[Path, Rendering]) -> None:
     try:
-        for place, rendering in beside.items():
+        for staging, rendering in staged.items():
             if rendering.folder.exists():
-                rendering.folder.rename(place / "old")
-            (place / "new").rename(rendering.folder)
+                rendering.folder.rename(staging / "old")
+            (staging / "new").rename(rendering.folder)
     except OSError:
-        for place, rendering in beside.items():
-            if not (place / "new").exists():
-                rendering.folder.rename(place / "new")
-            if (place / "old").exists():
-                (place / "old").rename(rendering.folder)
+        for staging, rendering in staged.items():
+            if not (staging / "new").exists():
+                rendering.folder.rename(staging / "new")
+            if (staging / "old").exists():
+                (staging / "old").rename(rendering.folder)
         raise

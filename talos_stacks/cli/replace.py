@@ -1,41 +1,43 @@
-"""`talos-stacks replace NODE`: another machine, or the same one anew, under the name and the address of a node."""
+"""`talos-stacks replace NODE`: rebuild a node under the same name and address."""
 
 import argparse
 
 from talos_stacks.cli import pulumi
 from talos_stacks.cli.confirm import yes_option
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, one, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
 from talos_stacks.cli.state import memberships
 
-_ABOUT = """Replaces the machine of a node in one run of the engine, which shows what it will do and asks. The
-old machine leaves the cluster first: its pods move away, a control plane leaves etcd if the others keep their majority,
-it is reset, its Node is deleted. A machine that is dead is removed by the others. A VM is then deleted and made anew;
-bare metal waits in maintenance mode at its address, the same machine or another one, and gets its configuration. After
-a kill, the same command goes on."""
+_ABOUT = """Replace a node's machine in one `pulumi up`, which shows a preview and asks for confirmation. The
+node keeps its name and address.
+
+The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
+others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
+the other nodes. A VM is then deleted and recreated. On bare metal, the same or another machine must
+wait in maintenance mode at the node's address, and is then configured.
+
+After an interruption, run the same command again to resume."""
 _EPILOG = """examples:
   talos-stacks replace talos-worker-01 --stack homelab
   talos-stacks replace talos-worker-01 --stack homelab --yes"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "replace", run, summary="replace the machine of a node", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("node", metavar="NODE", help="a node of the stack file")
-    stack_option(parser, "PULUMI_STACK, else lab")
+    """Register the command."""
+    parser = command(parsers, "replace", run, summary="replace a node's machine", about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
+    stack_option(parser, SINGLE_STACK)
     yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Let the engine replace what the machine is made of, or its membership where that is nothing."""
+    """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
     stack = one(options)
-    known = memberships(stack)
-    if options.node not in known:
-        there = (
-            f"there are: {', '.join(sorted(known))}" if known else f"bring it up first: `make up STACK={stack.name}`"
-        )
-        raise CliError(f"no machine of a node {options.node} is on record in {stack.name}; {there}")
-    replaced = [word for urn in known[options.node] for word in ("--replace", urn)]
+    urns = memberships(stack)
+    if options.node not in urns:
+        hint = f"available nodes: {', '.join(sorted(urns))}" if urns else f"run `make up STACK={stack.name}` first"
+        raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
+    replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
     pulumi.migrate_state(stack)
-    pulumi.run(stack, "up", *replaced, *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
+    pulumi.run(stack, "up", *replace_flags, *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
     return 0

@@ -1,4 +1,4 @@
-"""The files of a git revision, in a folder of their own: the work tree is not touched."""
+"""Extract a Git revision to a temporary directory, without touching the working tree."""
 
 import io
 import os
@@ -14,17 +14,17 @@ from talos_stacks.cli.errors import CliError
 
 @contextmanager
 def tree(project: Path, revision: str | None) -> Iterator[Path]:
-    """The files of a revision in a folder that is removed at the end, or the checkout itself; raises CliError."""
+    """Yield a temporary directory with a revision's files, or the project itself for None. Raises CliError."""
     if revision is None:
         yield project
         return
-    archive = _git(project, "archive", "--format=tar", _commit(project, revision))
+    archive = _git(project, "archive", "--format=tar", _resolve_commit(project, revision))
     with tempfile.TemporaryDirectory(prefix="talos-stacks-") as name:
         folder = Path(name)
         (folder / "patches").mkdir()
         with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
             if escaping := extract(tar, folder):
-                raise CliError(f"{revision}: {escaping} is a link out of the repository")
+                raise CliError(f"{revision}: {escaping} is a link that points outside the repository")
         yield folder
 
 
@@ -35,7 +35,7 @@ def extract(archive: tarfile.TarFile, folder: Path) -> str | None:
     are created last, so no write follows one. The extraction filters of tarfile need Python 3.11.4.
     """
     # A link may point to any file in the repository, so all regular files are needed.
-    members = [member for member in archive if member.isfile() or (member.issym() and _is_ours(member.name))]
+    members = [member for member in archive if member.isfile() or (member.issym() and _is_project_input(member.name))]
     for member in members:
         path = folder / member.name
         if not _is_inside(path, folder):
@@ -54,11 +54,11 @@ def _is_inside(path: Path, folder: Path) -> bool:
     return Path(os.path.realpath(path)).is_relative_to(folder.resolve())
 
 
-def _is_ours(name: str) -> bool:
+def _is_project_input(name: str) -> bool:
     return name.startswith("patches/") or ("/" not in name and name.startswith("Pulumi.") and name.endswith(".yaml"))
 
 
-def _commit(project: Path, revision: str) -> str:
+def _resolve_commit(project: Path, revision: str) -> str:
     try:
         return (
             _git(project, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{revision}^{{commit}}")
@@ -72,9 +72,9 @@ def _commit(project: Path, revision: str) -> str:
 def _git(project: Path, *arguments: str) -> bytes:
     command = ["git", *arguments]
     try:
-        ended = subprocess.run(command, cwd=project, capture_output=True, check=False)
+        result = subprocess.run(command, cwd=project, capture_output=True, check=False)
     except OSError as error:
-        raise CliError(f"git cannot be run: {error.strerror}") from None
-    if ended.returncode:
-        raise CliError(f"git {arguments[0]}: {' '.join(ended.stderr.decode(errors='replace').split())}")
-    return ended.stdout
+        raise CliError(f"cannot run git: {error.strerror}") from None
+    if result.returncode:
+        raise CliError(f"git {arguments[0]}: {' '.join(result.stderr.decode(errors='replace').split())}")
+    return result.stdout

@@ -1,29 +1,31 @@
-"""`talos-stacks rotate-token`: another bootstrap token, with which new machines join."""
+"""`talos-stacks rotate-token`: rotate the bootstrap token that new nodes join with."""
 
 import argparse
 
 from talos_stacks.cli.confirm import yes_option
-from talos_stacks.cli.options import Parsers, command, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option
 from talos_stacks.cli.rotate_ca import rotate
 from talos_stacks.lifecycle.rotation.spec import TOKEN
 
-_ABOUT = """Gives a living cluster another bootstrap token, in one run of the engine, which shows what it will do and
-asks. It counts secrets.rotations.token on in the stack file; any `up` of that file does the same. The Secret of the new
-token is made first, then all machines have the token, then the Secret of the old one is deleted. Kubelets restart, and
-pods run on. After a failure or a kill, the same command goes on."""
+_ABOUT = """Rotate the bootstrap token of a running cluster. This increments `secrets.rotations.token` in the stack
+file and runs `pulumi up`, which shows a preview and asks for confirmation. You can also edit the
+counter yourself.
+
+The new token's Secret is created, all nodes receive the token, and the old Secret is deleted. Kubelets
+restart, and pods keep running. After a failure or an interruption, run the same command again to resume."""
 _EPILOG = """examples:
   talos-stacks rotate-token --stack homelab
   talos-stacks rotate-token --stack homelab --yes"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    summary = "replace the bootstrap token of a cluster"
+    """Register the command."""
+    summary = "rotate the bootstrap token"
     parser = command(parsers, "rotate-token", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "PULUMI_STACK, else lab")
+    stack_option(parser, SINGLE_STACK)
     yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Rotate it."""
+    """Rotate the token."""
     return rotate(options, TOKEN)

@@ -1,4 +1,4 @@
-"""What the state has of secrets that were rotated: the newest, and how far machines are with them."""
+"""Read rotated secrets from the Pulumi state: the newest values, and the progress of their rollout."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -15,41 +15,41 @@ _LIFETIME = timedelta(hours=1)
 
 @dataclass(frozen=True)
 class Rotated:
-    """``made`` are the properties of the rotated secrets, ``done`` those of their rotation; empty without one."""
+    """The outputs of the RotatedSecrets (``generated``) and Rotation (``applied``) resources. Either may be empty."""
 
-    made: Mapping[str, Any] = field(repr=False)
-    done: Mapping[str, Any] = field(repr=False)
+    generated: Mapping[str, Any] = field(repr=False)
+    applied: Mapping[str, Any] = field(repr=False)
 
     @property
     def under_way(self) -> tuple[str, ...]:
-        """The kinds of which not all machines have the newest."""
-        return tuple(kind for kind in KINDS if self.made.get(kind, 0) > self.done.get(kind, 0))
+        """The kinds of secret whose newest value has not reached all nodes."""
+        return tuple(kind for kind in KINDS if self.generated.get(kind, 0) > self.applied.get(kind, 0))
 
-    def bundle(self, first: Bundle) -> Bundle:
+    def bundle(self, original: Bundle) -> Bundle:
         """Return the machine secrets with the newest CAs and bootstrap token."""
-        if not self.made:
-            return first
+        if not self.generated:
+            return original
         talos, kubernetes = (self._pairs(kind)[-1] for kind in AUTHORITIES)
-        token = (self.made.get("tokens") or [first.bootstrap_token])[-1]
-        return replace(first, os=talos, k8s=kubernetes, bootstrap_token=token)
+        token = (self.generated.get("tokens") or [original.bootstrap_token])[-1]
+        return replace(original, os=talos, k8s=kubernetes, bootstrap_token=token)
 
     @property
     def client(self) -> Credentials | None:
-        """The identity for calls to machines; None where that of the machine secrets serves."""
-        client = self.made.get("talosClient")
+        """The Talos client credentials, or None if those in the machine secrets are still valid."""
+        client = self.generated.get("talosClient")
         return _credentials([self._pairs("talos")[-1]], KeyPair(**client)) if client else None
 
     @property
     def meanwhile(self) -> tuple[Credentials, ...]:
-        """While machines get another Talos CA: identities of the one before and of the new one; each takes one."""
+        """During a Talos CA rotation, credentials signed by the old and by the new CA. Each node accepts one."""
         if "talos" not in self.under_way:
             return ()
         pairs = self._pairs("talos")
-        authorities = pairs[self.done.get("talos", 0)], pairs[-1]
-        return tuple(_credentials(pairs, identity(each, "os:admin", _LIFETIME).pair) for each in authorities)
+        cas = pairs[self.applied.get("talos", 0)], pairs[-1]
+        return tuple(_credentials(pairs, identity(ca, "os:admin", _LIFETIME).pair) for ca in cas)
 
     def _pairs(self, kind: str) -> list[KeyPair]:
-        return [KeyPair(**pair) for pair in self.made[f"{kind}Pairs"]]
+        return [KeyPair(**pair) for pair in self.generated[f"{kind}Pairs"]]
 
 
 def _credentials(trusted: list[KeyPair], client: KeyPair) -> Credentials:

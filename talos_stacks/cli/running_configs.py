@@ -1,4 +1,4 @@
-"""The configurations that machines run with, asked of all of them at once."""
+"""Fetch the running machine configs from nodes concurrently, and read talosconfig files."""
 
 import asyncio
 import base64
@@ -14,46 +14,46 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology import Node
 
-_AT_ONCE = 16
+_CONCURRENCY = 16
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What one machine runs with, or why that is not known."""
+    """A node's running machine config, or the error that prevented reading it."""
 
     node: Node
     text: str = field(default="", repr=False)
     error: str = ""
     waits: bool = False
-    """Whether it is in maintenance mode."""
+    """Whether the node is in maintenance mode."""
 
 
 def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
-    """Ask machines for their configurations, in the order of the nodes; raises CliError for bad credentials."""
+    """Fetch the machine configs, in the order of ``nodes``. Raises CliError for invalid credentials."""
     try:
-        return asyncio.run(_ask_all(nodes, credentials))
+        return asyncio.run(_fetch_all(nodes, credentials))
     except CredentialsError as error:
         raise CliError(f"the credentials cannot be used: {error}") from None
 
 
-async def _ask_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
-    slots = asyncio.Semaphore(_AT_ONCE)
+async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
+    slots = asyncio.Semaphore(_CONCURRENCY)
 
-    async def one(node: Node) -> Answer:
+    async def fetch(node: Node) -> Answer:
         async with slots, Client(str(node.address), credentials, name=node.name, attempts=2) as client:
             try:
                 return Answer(node, await client.machine_configuration())
             except TalosError as error:
-                if error.code is Code.UNAUTHENTICATED and await _waits(node):
-                    return Answer(node, error="it is in maintenance mode, without a configuration", waits=True)
-                said = "it has no configuration yet" if error.code is Code.NOT_FOUND else str(error)
-                return Answer(node, error=said.removeprefix(f"{node.name}: "))
+                if error.code is Code.UNAUTHENTICATED and await _is_in_maintenance(node):
+                    return Answer(node, error="in maintenance mode, without a machine config", waits=True)
+                message = "no machine config yet" if error.code is Code.NOT_FOUND else str(error)
+                return Answer(node, error=message.removeprefix(f"{node.name}: "))
 
-    return tuple(await asyncio.gather(*(one(node) for node in nodes)))
+    return tuple(await asyncio.gather(*(fetch(node) for node in nodes)))
 
 
-async def _waits(node: Node) -> bool:
-    """Whether it answers without credentials, as only a machine in maintenance mode does."""
+async def _is_in_maintenance(node: Node) -> bool:
+    """Return whether a node answers without credentials, which it only does in maintenance mode."""
     try:
         async with Client(str(node.address), None, name=node.name, attempts=2) as client:
             await client.version()
@@ -63,10 +63,10 @@ async def _waits(node: Node) -> bool:
 
 
 def talosconfig(path: Path) -> Credentials:
-    """The identity of the current context of a talosconfig; raises CliError, never with what is in the file."""
+    """Return the credentials of a talosconfig's current context. Raises CliError, which never quotes the file."""
     try:
-        found = load(path.read_text(encoding="utf-8"))[0]
-        context = found["contexts"][found["context"]]
+        config = load(path.read_text(encoding="utf-8"))[0]
+        context = config["contexts"][config["context"]]
         return Credentials(*(base64.b64decode(context[key], validate=True) for key in ("ca", "crt", "key")))
     except OSError as error:
         raise CliError(f"{path}: {error.strerror}") from None

@@ -1,4 +1,4 @@
-"""`talos-stacks schema`: the JSON schema of a stack file, for editors."""
+"""`talos-stacks schema`: print the JSON schema of stack files, for editors."""
 
 import argparse
 import json
@@ -9,18 +9,20 @@ from talos_stacks.cli.terminal import say
 from talos_stacks.topology.schema import stack_schema
 
 FILE = Path("docs", "stack.schema.json")
-_ABOUT = """Prints the JSON schema of Pulumi.NAME.yaml. Editors find it by the first line of a stack file and then
-complete and check keys and single values; what must go together is checked by `check` and by preview. What is printed
-is JSON already, so there is no --output."""
+_ABOUT = """Print the JSON schema of Pulumi.NAME.yaml. Editors find it through the first line of a stack file, and
+use it to complete keys and validate single values. Rules that involve several values are enforced by
+`check` and by previews. The output is always JSON, so there is no --output."""
 _EPILOG = """examples:
   talos-stacks schema > stack.schema.json
   talos-stacks schema --write"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "schema", run, summary="the JSON schema of a stack file", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("--write", action="store_true", help=f"write it to {FILE}")
+    """Register the command."""
+    parser = command(
+        parsers, "schema", run, summary="print the JSON schema of stack files", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("--write", action="store_true", help=f"write the schema to {FILE} instead")
 
 
 def run(options: argparse.Namespace) -> int:
@@ -36,5 +38,5 @@ def run(options: argparse.Namespace) -> int:
 
 
 def text() -> str:
-    """Return the schema as a file has it."""
+    """Return the content of the schema file."""
     return f"{json.dumps(stack_schema(), indent=2)}\n"

@@ -1,4 +1,4 @@
-"""A stack by its name and the place of its file: enough to ask the engine about it."""
+"""A reference to a stack, which is all that running Pulumi on it requires."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -6,12 +6,12 @@ from pathlib import Path
 
 @dataclass(frozen=True)
 class Stack:
-    """Its file may not be read yet."""
+    """A stack's name and the path of its file, which may not have been read yet."""
 
     name: str
     path: Path
 
     @property
     def folder(self) -> Path:
-        """The checkout."""
+        """The project folder."""
         return self.path.parent

@@ -1,6 +1,6 @@
-"""A stack file for the commands: what it describes, without secrets, and the lines that faults are about.
+"""Read a stack file for the commands, with the line numbers that findings need.
 
-Encrypted values stay encrypted: there is a mark in their place.
+Nothing is decrypted. Encrypted values are replaced with placeholders.
 """
 
 import os
@@ -18,66 +18,66 @@ from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
 
 REHEARSED = "TALOS_STACKS_COPIES"
-"""Names the folder with the copies of the stack files that the engine reads in a rehearsal."""
+"""The environment variable with the folder of the stack file copies that Pulumi reads in a rehearsal."""
 
 
 @dataclass(frozen=True)
 class StackFile(Stack):
-    """One stack file. `config` has the project's keys without its name; encrypted values in it are marks."""
+    """A parsed stack file. `config` has the keys without the project prefix, and placeholders for encrypted values."""
 
     config: Mapping[str, Any] = field(repr=False)
     faults: tuple[Finding, ...] = ()
-    """Values of the cluster and the foundation that the engine takes for something else than is written."""
+    """Values in the cluster and foundation that Pulumi reads differently from how they are written."""
     strange: tuple[str, ...] = ()
-    """Keys beside `config` that the engine does not know."""
+    """Top-level keys that Pulumi does not know."""
     lines: Mapping[findings.Path, int] = field(default_factory=dict, repr=False)
-    """The lines of the file's and the project's keys, and of the values in the others by their places."""
+    """The line of each top-level key, config key and nested value, by path."""
     has_environment: bool = False
-    """Whether more of its configuration comes from elsewhere, an environment of Pulumi's."""
+    """Whether the stack imports more config from a Pulumi ESC environment."""
     set_in_the_lab: frozenset[str] = frozenset()
-    """The project's keys in the copy that a rehearsal has of it."""
+    """The config keys in the lab's copy of this file, during a rehearsal."""
 
     @property
     def has_cluster(self) -> bool:
-        """Whether there is one; otherwise there is a foundation."""
+        """Whether the file defines a cluster. If not, it defines a foundation."""
         return "cluster" in self.config
 
     @property
     def cluster(self) -> Any:
-        """The topology as it is in the file; raises CliError without one, and where the engine would read another."""
+        """The raw topology. Raises CliError if there is none, or if Pulumi would misread a value."""
         if self.faults:
             raise CliError(self.told(self.faults))
         if not self.has_cluster:
-            raise CliError(f"{self.path.name} has a foundation and no cluster: name the stack of a cluster")
+            raise CliError(f"{self.path.name} has a foundation but no cluster; choose a stack with a cluster")
         return self.config["cluster"]
 
     @property
     def patches(self) -> Path:
-        """The patches."""
+        """The patches folder."""
         return self.folder / "patches"
 
     @property
     def may_have_secrets(self) -> bool:
-        """Whether any value is encrypted, or can be: the parts themselves never are."""
+        """Whether the config may have encrypted values. The cluster and the foundation never do."""
         return self.has_environment or not {*self.config, *self.set_in_the_lab} <= PARTS.keys()
 
     def lacks(self, key: str) -> bool:
-        """Whether the program would not get a value for a key of the project."""
+        """Return whether a config key is certain to be unset when the program runs."""
         return not (self.has_environment or key in self.config or key in self.set_in_the_lab)
 
     def located(self, finding: Finding) -> Finding:
-        """A finding of this file with the line of what it is about, or of the nearest thing around it."""
+        """Return a finding with the line of its value in this file, or of the nearest parent."""
         if not finding.place.is_in_a_stack_file or finding.place.file not in ("", self.path.name):
             return finding
         place = replace(finding.place, file=self.path.name, line=self.line_of(finding.place.path))
         return replace(finding, place=place)
 
     def told(self, findings: Iterable[Finding]) -> str:
-        """A line for each finding, with its place."""
-        return "\n".join(str(self.located(each)) for each in findings)
+        """Format findings, one per line, with their line numbers."""
+        return "\n".join(str(self.located(finding)) for finding in findings)
 
     def line_of(self, path: findings.Path) -> int | None:
-        """The line of a value, or of the nearest thing around it."""
+        """Return the line of a value, or of its nearest parent."""
         if str(path[0]).startswith(f"{PROJECT}:"):
             return self.lines.get(path)
         while path and path not in self.lines:
@@ -86,39 +86,39 @@ class StackFile(Stack):
 
 
 def read(name: str, folder: Path) -> StackFile:
-    """Read `Pulumi.<name>.yaml` in a folder; raises CliError where there is none, and StackFileError."""
+    """Read `Pulumi.<name>.yaml` from a folder. Raises CliError if it is missing, and StackFileError if invalid."""
     try:
-        written = stackfile.read(name, folder)
+        parsed = stackfile.read(name, folder)
     except stackfile.NoStackError as error:
         raise CliError(str(error)) from None
-    parts = [key for key in PARTS if key in written.config]
+    parts = [key for key in PARTS if key in parsed.config]
     if not parts:
-        raise stackfile.without_cluster(written)
+        raise stackfile.without_cluster(parsed)
     for key in parts:
-        if encrypted := next(_encrypted(written.config[key], key), None):
+        if encrypted := next(_encrypted_paths(parsed.config[key], key), None):
             message = (
-                f"{encrypted} is encrypted, which would make a secret of the whole {key}; set the value as"
-                ' a key of its own (`pulumi config set --secret`) and ask for it in a patch with secret("key")'
+                f"{encrypted} is encrypted, which would make the whole {key} a secret; store the value under"
+                ' its own key (`pulumi config set --secret`) and use it in a patch with secret("key")'
             )
-            line = written.lines[(f"{PROJECT}:{key}",)]
-            raise stackfile.StackFileError(written.path.name, line, message)
+            line = parsed.lines[(f"{PROJECT}:{key}",)]
+            raise stackfile.StackFileError(parsed.path.name, line, message)
     return StackFile(
         name,
-        written.path,
-        {key: _marked(value, key) for key, value in written.config.items()},
-        written.misread,
-        tuple(key for key in written.top if key not in KEYS),
-        written.lines,
-        "environment" in written.top,
-        _set_in_the_lab(name),
+        parsed.path,
+        {key: _with_placeholders(value, key) for key, value in parsed.config.items()},
+        parsed.misread,
+        tuple(key for key in parsed.top if key not in KEYS),
+        parsed.lines,
+        "environment" in parsed.top,
+        _lab_config_keys(name),
     )
 
 
-def _set_in_the_lab(name: str) -> frozenset[str]:
+def _lab_config_keys(name: str) -> frozenset[str]:
     copies = os.environ.get(REHEARSED)
     try:
         return frozenset(stackfile.read(name, Path(copies)).config if copies else ())
-    except stackfile.NoStackError:  # the rehearsal is another stack's
+    except stackfile.NoStackError:  # the rehearsal is of another stack
         return frozenset()
 
 
@@ -126,20 +126,20 @@ def _is_encrypted(value: Any) -> bool:
     return isinstance(value, dict) and set(value) == {"secure"}
 
 
-def _encrypted(value: Any, path: str) -> Iterator[str]:
+def _encrypted_paths(value: Any, path: str) -> Iterator[str]:
     if _is_encrypted(value):
         yield path
     elif isinstance(value, dict):
         for key, item in value.items():
-            yield from _encrypted(item, f"{path}.{key}")
+            yield from _encrypted_paths(item, f"{path}.{key}")
     elif isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _encrypted(item, f"{path}[{index}]")
+            yield from _encrypted_paths(item, f"{path}[{index}]")
 
 
-def _marked(value: Any, key: str) -> Any:
+def _with_placeholders(value: Any, key: str) -> Any:
     if _is_encrypted(value):
         return mark(key)
     if isinstance(value, dict):
-        return {name: _marked(item, key) for name, item in value.items()}
-    return [_marked(item, key) for item in value] if isinstance(value, list) else value
+        return {name: _with_placeholders(item, key) for name, item in value.items()}
+    return [_with_placeholders(item, key) for item in value] if isinstance(value, list) else value

@@ -1,4 +1,4 @@
-"""Rows as people read them."""
+"""Format rows as a text table."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -8,7 +8,7 @@ from talos_stacks.cli.terminal import paint
 
 
 def table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
-    """Yield a line of headings, which are the keys of the rows, and one for each row."""
+    """Yield a header line made from the rows' keys, then one line per row."""
     if not rows:
         return
     widths = {name: max(len(heading(name)), *(len(row[name]) for row in rows)) for name in rows[0]}
@@ -18,12 +18,12 @@ def table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
 
 
 def heading(name: str) -> str:
-    """Return how a key is written above a column: DB SIZE of dbSize."""
+    """Return the column heading for a key: DB SIZE for dbSize."""
     return re.sub(r"(?=[A-Z])", " ", name).upper()
 
 
 def told(value: Any) -> str:
-    """Return a value as people read it."""
+    """Format a value for a table cell."""
     if value is None:
         return "unknown"
     return {True: "yes", False: "no"}[value] if isinstance(value, bool) else str(value)

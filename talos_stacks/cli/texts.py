@@ -1,4 +1,4 @@
-"""Files that a person names on the command line."""
+"""Read text files named on the command line."""
 
 from pathlib import Path
 
@@ -6,8 +6,8 @@ from talos_stacks.cli.errors import CliError
 
 
 def text_in(path: Path) -> str:
-    """Return the text of a file, without a mark at its beginning; raises CliError where it is not UTF-8."""
+    """Return a file's text without a byte order mark. Raises CliError if it is not UTF-8."""
     try:
         return path.read_text(encoding="utf-8-sig")
     except UnicodeDecodeError:
-        raise CliError(f"{path} is not UTF-8 text: write it again as such") from None
+        raise CliError(f"{path} is not UTF-8 text; convert it to UTF-8") from None

@@ -1,43 +1,49 @@
-"""`talos-stacks wipe NODE DISK`: disks of a machine that stays in the cluster."""
+"""`talos-stacks wipe NODE DISK`: wipe data disks on a node that stays in the cluster."""
 
 import argparse
 
 from talos_stacks.cli.cluster_context import answered, living
 from talos_stacks.cli.confirm import confirm, yes_option
-from talos_stacks.cli.options import Parsers, command, stack_option, talosconfig_option
-from talos_stacks.cli.reset import are_wiped, node_of, task
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
+from talos_stacks.cli.reset import node_of, task
 from talos_stacks.cli.terminal import say, tell
+from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.wipe import Wipe, wipe
 
-_ABOUT = """Wipes disks of a machine that Talos is not installed on. Its pods move away within their budgets, it
-reboots if etcd keeps its majority without it, and takes pods again when it is healthy. After a kill, the same command
-wipes again. The disk of Talos is wiped by `talos-stacks reset`."""
+_ABOUT = """Wipe data disks on a running node. The system disk is not touched; use `talos-stacks reset` for that.
+All data on the named disks is lost.
+
+The node is drained within its PodDisruptionBudgets, and the disks are wiped while it reboots. A control
+plane reboots only if etcd keeps quorum without it. The node is uncordoned once it is healthy again.
+After an interruption, running the same command wipes the disks again."""
 _EPILOG = """examples:
   talos-stacks wipe talos-worker-01 /dev/sdb --stack homelab
   talos-stacks wipe talos-worker-01 /dev/sdb /dev/sdc --stack homelab --yes"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "wipe", run, summary="wipe disks of a node", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("node", metavar="NODE", help="a node of the stack file")
-    parser.add_argument("disks", metavar="DISK", nargs="+", help="as `talosctl get disks` names it: /dev/sdb")
-    stack_option(parser, "PULUMI_STACK, else lab")
+    """Register the command."""
+    parser = command(parsers, "wipe", run, summary="wipe data disks on a running node", about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
+    parser.add_argument(
+        "disks", metavar="DISK", nargs="+", help="a device path such as /dev/sdb; see `talosctl get disks`"
+    )
+    stack_option(parser, SINGLE_STACK)
     talosconfig_option(parser)
     yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Wipe, and wait until the machine is back."""
-    found = living(options)
-    node = node_of(found.topology, options.node)
-    wiped = are_wiped(options.disks)
-    confirm(options, f"{node.name} ({node.address}) reboots, and {wiped}", node.name)
-    wanted = Wipe(
-        **task(found.topology, node, found.topology.controlplanes),
-        accept_quorum_loss=found.topology.rollout.accept_quorum_loss,
+    """Confirm, wipe the disks, and wait until the node is healthy again."""
+    context = living(options)
+    node = node_of(context.topology, options.node)
+    disks = join_names(options.disks)
+    confirm(options, f"{node.name} ({node.address}) will reboot, and {disks} will be wiped", node.name)
+    spec = Wipe(
+        **task(context.topology, node, context.topology.controlplanes),
+        accept_quorum_loss=context.topology.rollout.accept_quorum_loss,
         disks=tuple(options.disks),
     )
-    answered(lambda: wipe(wanted, found.credentials, tell))
-    say(f"{node.name}: {wiped}, and it takes pods again")
+    answered(lambda: wipe(spec, context.credentials, tell))
+    say(f"{node.name}: wiped {disks}; the node is schedulable again")
     return 0

@@ -1,11 +1,11 @@
-"""``python -m talos_stacks.pulumi_cli ARGUMENTS``: see ``talos_stacks/pulumi_cli/command.py``."""
+"""Entry point of ``talos-stacks-pulumi``; see ``command.py``."""
 
 import sys
 
-from talos_stacks.pulumi_cli import entrypoint as entry
+from talos_stacks.pulumi_cli import entrypoint
 
 
-def _load() -> entry.Command:
+def _load() -> entrypoint.Command:
     from talos_stacks.pulumi_cli.command import main
 
     return lambda: main(sys.argv[1:])
@@ -13,7 +13,7 @@ def _load() -> entry.Command:
 
 def main() -> int:
     """Run ``talos-stacks-pulumi`` and return its exit code."""
-    return entry.run(_load)
+    return entrypoint.run(_load)
 
 
 if __name__ == "__main__":

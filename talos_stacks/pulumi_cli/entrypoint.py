@@ -1,4 +1,4 @@
-"""How the commands of this project begin and end: without a traceback, whoever ends them."""
+"""Start and stop this project's commands without a traceback on Ctrl-C, a closed pipe or an OS error."""
 
 import contextlib
 import os
@@ -9,23 +9,23 @@ from typing import TypeAlias
 
 Command: TypeAlias = Callable[[], int]
 INTERRUPTED = 130
-"""The exit code after Ctrl-C, as shells have it."""
+"""The exit code that shells use for SIGINT."""
 
 
 def run(load: Callable[[], Command]) -> int:
-    """Load the modules of a command, run it, and return its exit code.
+    """Import a command with ``load``, run it, and return its exit code.
 
-    An interrupt while they are loaded ends the process, as it does before Python has begun. A reader that goes away, an
-    output that takes no more and any other error of the system end it with 1, the last two in one sentence.
+    SIGINT during the imports kills the process, as it does during interpreter start-up. A broken pipe returns 1
+    silently. Any other OS error, such as a full disk, returns 1 with a one-line message.
     """
     if sys.stderr is None:
-        sys.stderr = open(os.devnull, "w")  # noqa: SIM115, PTH123 - for as long as the process lives
+        sys.stderr = open(os.devnull, "w")  # noqa: SIM115, PTH123 - stays open until the process exits
     if sys.stdout is None:
-        sys.stderr.write("standard output is closed: nothing was done\n")
+        sys.stderr.write("standard output is closed; nothing was done\n")
         return 1
     try:
         try:
-            with _interrupts_end_the_process():
+            with _default_sigint():
                 command = load()
             return command()
         finally:
@@ -33,16 +33,16 @@ def run(load: Callable[[], Command]) -> int:
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:
-        _drop_output()
+        _discard_stdout()
     except OSError as error:
-        _drop_output()
+        _discard_stdout()
         sys.stderr.write(f"{f'{error.filename}: ' if error.filename else ''}{error.strerror or error}\n")
     return 1
 
 
 @contextlib.contextmanager
-def _interrupts_end_the_process() -> Iterator[None]:
-    """Until a command can handle them; where they are ignored, as in a shell's background, they stay ignored."""
+def _default_sigint() -> Iterator[None]:
+    """Let SIGINT kill the process. If it is ignored, as in a shell's background job, it stays ignored."""
     if signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
         yield
         return
@@ -53,7 +53,7 @@ def _interrupts_end_the_process() -> Iterator[None]:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-def _drop_output() -> None:
-    """Let what is not written yet go nowhere, or Python complains of it at its end."""
+def _discard_stdout() -> None:
+    """Send buffered output to the null device, so that Python reports no error when it flushes at exit."""
     with contextlib.suppress(OSError, ValueError):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

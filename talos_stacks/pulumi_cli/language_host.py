@@ -1,11 +1,11 @@
-"""A fake ``pulumi-language-python``, for a Pulumi that was built from source and so has none.
+"""A fallback ``pulumi-language-python``, for a Pulumi that was built from source and so has none.
 
 Pulumi starts it with its own address as the last argument and reads a port from its first line of output. It is as
 strict as the real host (sdk/python/cmd/pulumi-language-python/main.go and sdk/python/toolchain/pip.go): the program
 runs in a process of its own, with the interpreter of the project's virtual environment, which must have pip. It does
 not create that environment, list provider plugins, generate code or run plugins.
 
-This file imports nothing of the project: the engine may start it in any folder and with any PATH.
+This file imports nothing from the project, because Pulumi may start it in any directory and with any PATH.
 """
 
 import errno
@@ -47,10 +47,9 @@ KILL_DELAY = 5.0
 
 
 class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
-    """The engine's view of one Python project."""
+    """The language runtime service for one Python project."""
 
     def __init__(self, engine: str) -> None:
-        """Serve the engine at this address."""
         self._engine = engine
         self._programs: list[subprocess.Popen[bytes]] = []
 
@@ -65,7 +64,7 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         return language_pb2.GetRequiredPackagesResponse()
 
     def Run(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Run the program once and report how its process ended."""
+        """Run the program once and report its exit status."""
         venv = virtualenv(request.info, context)
         settings = {
             "project": request.project,
@@ -85,7 +84,7 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
             hint = f"; {CONFIG_TOO_LARGE}" if error.errno == errno.E2BIG else ""
             return language_pb2.RunResponse(error=f"problem executing program: {error}{hint}")
         self._programs.append(program)
-        context.add_callback(lambda: interrupt(program))
+        context.add_callback(lambda: interrupt_program(program))
         code = program.wait()
         if code in (0, ALREADY_REPORTED):
             return language_pb2.RunResponse(bail=bool(code))
@@ -94,7 +93,7 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
     def Cancel(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Interrupt the program, and with it any hook that is waiting."""
         for program in self._programs:
-            interrupt(program)
+            interrupt_program(program)
         return empty_pb2.Empty()
 
     def kill_programs(self) -> None:
@@ -112,25 +111,25 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
 
     def GetProgramDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
         """List the installed packages, as ``pulumi about`` shows them."""
-        found = sorted({(d.metadata["Name"], d.version) for d in metadata.distributions()})
-        dependencies = [language_pb2.DependencyInfo(name=name, version=version) for name, version in found]
+        packages = sorted({(d.metadata["Name"], d.version) for d in metadata.distributions()})
+        dependencies = [language_pb2.DependencyInfo(name=name, version=version) for name, version in packages]
         return language_pb2.GetProgramDependenciesResponse(dependencies=dependencies)
 
     def GenerateProgram(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Write no code for ``pulumi import``: what is imported is declared in the stack file."""
+        """Generate no code for ``pulumi import``, because imported resources are declared in the stack file."""
         return language_pb2.GenerateProgramResponse(source={"__main__.py": b"# declare what was imported by hand\n"})
 
     def InstallDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Install nothing: the Makefile beside the program does."""
+        """Install nothing, because the project's Makefile installs the dependencies."""
         yield language_pb2.InstallDependenciesResponse(stdout=b"`make setup` installs the program\n")
 
     def RuntimeOptionsPrompts(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Ask nothing."""
+        """Return no prompts."""
         return language_pb2.RuntimeOptionsResponse()
 
 
 def program_file(request: Any) -> Path:
-    """Return the file or folder of the program; the engine names it relative to the program's folder."""
+    """Return the program's file or directory. Pulumi passes it relative to the program directory."""
     entry = request.info.entry_point or request.program or "."
     return (Path(request.info.program_directory or request.pwd) / entry).resolve()
 
@@ -138,7 +137,7 @@ def program_file(request: Any) -> Path:
 def virtualenv(info: Any, context: Any) -> Path | None:
     """Return the project's virtual environment, and fail the call if it has no interpreter.
 
-    Return None if it is missing or empty. The real host would create it, and this host's own takes its place.
+    Return None if it is missing or empty. The real host would create it; this host uses its own interpreter instead.
     """
     if "virtualenv" not in info.options:
         return None
@@ -151,7 +150,7 @@ def virtualenv(info: Any, context: Any) -> Path | None:
 
 
 def program_environment(request: Any, venv: Path | None) -> dict[str, str]:
-    """Return the program's variables: the stack's configuration, and an activated virtual environment."""
+    """Return the program's environment variables: the stack config and an activated virtual environment."""
     variables = os.environ | {
         "PULUMI_CONFIG": json.dumps(dict(request.config), ensure_ascii=False, separators=(",", ":")),
         "PULUMI_CONFIG_SECRET_KEYS": json.dumps(list(request.configSecretKeys)),
@@ -162,23 +161,23 @@ def program_environment(request: Any, venv: Path | None) -> dict[str, str]:
     return variables
 
 
-def interrupt(program: "subprocess.Popen[bytes]") -> None:
-    """Interrupt a program, and kill it if it has not ended after ``KILL_DELAY``."""
+def interrupt_program(program: "subprocess.Popen[bytes]") -> None:
+    """Send SIGINT to a program, and kill it if it is still running after ``KILL_DELAY``."""
     program.send_signal(signal.SIGINT)
     threading.Timer(KILL_DELAY, program.kill).start()
 
 
-def watch(parent: int, engine: str, stop: Callable[[], None]) -> None:
-    """End with the engine: a killed engine never asks its host to stop, and may be gone before this one has begun."""
+def watch_parent(parent: int, engine: str, stop: Callable[[], None]) -> None:
+    """Call ``stop`` when Pulumi exits. A killed Pulumi never stops its host, and may be gone before the host starts."""
     never = threading.Event()
-    if reachable(engine):
+    if is_reachable(engine):
         while os.getppid() == parent:
             never.wait(0.5)
     stop()
 
 
-def reachable(address: str) -> bool:
-    """Tell whether anything listens at HOST:PORT."""
+def is_reachable(address: str) -> bool:
+    """Return whether anything listens at HOST:PORT."""
     host, _, port = address.rpartition(":")
     try:
         socket.create_connection((host, int(port)), timeout=5).close()
@@ -188,25 +187,25 @@ def reachable(address: str) -> bool:
 
 
 def main() -> int:
-    """Serve until the engine interrupts or is gone."""
+    """Serve until Pulumi sends a signal or exits."""
     parent = os.getppid()
     engine = next((argument for argument in reversed(sys.argv[1:]) if not argument.startswith("-")), "")
-    size = [("grpc.max_receive_message_length", MESSAGE_BYTES), ("grpc.max_send_message_length", MESSAGE_BYTES)]
-    server = grpc.server(ThreadPoolExecutor(max_workers=8), options=size)
+    limits = [("grpc.max_receive_message_length", MESSAGE_BYTES), ("grpc.max_send_message_length", MESSAGE_BYTES)]
+    server = grpc.server(ThreadPoolExecutor(max_workers=8), options=limits)
     host = LanguageHost(engine)
     language_pb2_grpc.add_LanguageRuntimeServicer_to_server(host, server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
-    over = threading.Event()
+    stopping = threading.Event()
     for name in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(name, lambda *_: over.set())
-    print(port, flush=True)  # noqa: T201 - the engine reads it, and may interrupt from then on
-    threading.Thread(target=watch, args=(parent, engine, over.set), daemon=True).start()
-    over.wait()
+        signal.signal(name, lambda *_: stopping.set())
+    print(port, flush=True)  # noqa: T201 - Pulumi reads the port, and may send a signal from then on
+    threading.Thread(target=watch_parent, args=(parent, engine, stopping.set), daemon=True).start()
+    stopping.wait()
     host.kill_programs()
     server.stop(0)
     sys.stdout.flush()
-    os._exit(0)  # a pending kill timer must not hold the engine up
+    os._exit(0)  # do not make Pulumi wait for a pending kill timer
 
 
 if __name__ == "__main__":

@@ -1,49 +1,28 @@
-"""Files that one process at a time holds: what two runs of the same command must not do at once.
+"""A file lock between processes that reports when it has to wait and leaves no file behind."""
 
-The kernel releases the lock of a process that ends, however it ends. A lock file is removed by who held it; one that a
-killed process left is taken as it is.
-"""
-
-import os
-import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TextIO
 
 
 @contextmanager
-def hold(path: Path, waiting: Callable[[], None] = lambda: None) -> Iterator[None]:
-    """Hold the file ``path``; where another process holds it, call ``waiting`` and wait. Windows takes no turns."""
-    if sys.platform == "win32":
-        yield
-        return
-    path.parent.mkdir(parents=True, exist_ok=True)
-    file = _held(path, waiting)
+def hold(path: Path, on_wait: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Hold the lock at ``path``. If another process has it, call ``on_wait`` and block.
+
+    The operating system releases the lock of a killed process, and the next holder removes its file.
+    """
+    from filelock import FileLock, Timeout  # slow to import, and most commands never take a lock
+
+    lock = FileLock(path)
+    try:
+        lock.acquire(blocking=False)
+    except Timeout:
+        on_wait()
+        lock.acquire()
     try:
         yield
     finally:
-        path.unlink(missing_ok=True)
-        file.close()
-
-
-def _held(path: Path, waiting: Callable[[], None]) -> TextIO:
-    import fcntl  # not on Windows
-
-    while True:
-        file = path.open("a")
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            waiting()
-            fcntl.flock(file, fcntl.LOCK_EX)
-        if _is_at(file, path):
-            return file
-        file.close()  # removed by who held it; whoever comes next does not see this file
-
-
-def _is_at(file: TextIO, path: Path) -> bool:
-    try:
-        return os.path.samestat(os.fstat(file.fileno()), path.stat())
-    except FileNotFoundError:
-        return False
+        # Removing the file before the release is safe: since 3.21, filelock retries if it locked a removed file.
+        with suppress(OSError):  # Windows cannot remove an open file
+            path.unlink()
+        lock.release()

@@ -1,4 +1,4 @@
-"""Detect and run the program's state migrations apart from an update.
+"""Detect and run the program's state migrations separately from an update.
 
 Pulumi rejects a migration that changes the state in any run with --save-plan, --plan, --replace, --target or --exclude
 (pkg/resource/deploy/state_migration.go, v3.274.1).
@@ -7,14 +7,14 @@ Pulumi rejects a migration that changes the state in any run with --save-plan, -
 import os
 import re
 
-from talos_stacks.pulumi_cli.recover import RecoverError, Stack, said
 from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
 from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
 
 _RESULT = re.compile(f"{re.escape(RESULT_PREFIX)}(.+)")
 
 
-def pending_changes(stack: Stack) -> str:
+def pending_changes(stack: PulumiStack) -> str:
     """Describe what the next update does that an update plan cannot hold, such as "renews a client certificate".
 
     This only reads. The result is empty if there is nothing, and also if the program fails, as the next run shows why.
@@ -23,12 +23,12 @@ def pending_changes(stack: Stack) -> str:
     return result[1].strip() if result else ""
 
 
-def migrate(stack: Stack) -> None:
-    """Run the migrations that are due, without a step for any machine. Raises RecoverError."""
+def migrate(stack: PulumiStack) -> None:
+    """Run the state migrations that are due, without changing any node. Raises PulumiError."""
     output = _run_state_check(stack, "up", "--yes", "--skip-preview")
     if not _RESULT.search(output):
-        raise RecoverError(output)
+        raise PulumiError(output)
 
 
-def _run_state_check(stack: Stack, *command: str) -> str:
-    return said(stack.pulumi(*command, variables=with_language_host(os.environ | {ONLY_STATE: "yes"})))
+def _run_state_check(stack: PulumiStack, *command: str) -> str:
+    return combined_output(stack.run(*command, environment=with_language_host(os.environ | {ONLY_STATE: "yes"})))

@@ -1,7 +1,8 @@
-"""What a killed run has made at Scaleway without putting it on record: the next run would make it again, or be refused.
+"""Delete Scaleway resources that an interrupted update created but did not record in the state.
 
-Only what has the tags of the stack, is not on record and is what the run was making is deleted. Nothing uses it: what
-would use it is made after it is on record.
+The next update would otherwise create a duplicate, or fail with a conflict. A resource is deleted only if it has the
+stack's tags, is not in the state and matches the pending operation. Nothing can be using it, because its dependents
+are created only after it is in the state.
 """
 
 import asyncio
@@ -10,29 +11,29 @@ from typing import Any
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.recover import Stack
+from talos_stacks.pulumi_cli.stack import PulumiStack
 
-_KEY = f"{PROJECT}:scalewaySecretKey"
+_SECRET_KEY_CONFIG = f"{PROJECT}:scalewaySecretKey"
 
 
-def deleted(stack: Stack, resource: Mapping[str, Any]) -> str:
-    """Delete what ``resource`` was to be, and say so; return nothing where that cannot be found out."""
+def delete_orphan(stack: PulumiStack, resource: Mapping[str, Any]) -> str:
+    """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
     inputs = resource.get("inputs") or {}
-    wanted = _list_with(resource["type"], inputs)
-    key = stack.config("--show-secrets").get(_KEY, {}).get("value") if wanted else None
-    if not wanted or not key or not inputs.get("tags"):
+    list_request = _list_request(resource["type"], inputs)
+    key = stack.config("--show-secrets").get(_SECRET_KEY_CONFIG, {}).get("value") if list_request else None
+    if not list_request or not key or not inputs.get("tags"):
         return ""
-    known = {str(each.get("id")).rpartition("/")[2] for each in stack.deployment().get("resources", [])}
+    known_ids = {str(item.get("id")).rpartition("/")[2] for item in stack.deployment().get("resources", [])}
     try:
-        count = asyncio.run(_delete(key, *wanted, inputs, known))
+        count = asyncio.run(_delete(key, *list_request, inputs, known_ids))
     except ScalewayError as error:
-        return f"it may exist at Scaleway, and is not deleted there: {error}"
-    return "it existed at Scaleway, and is deleted there" if count else "it does not exist at Scaleway"
+        return f"it may exist at Scaleway and could not be deleted: {error}"
+    return "it existed at Scaleway and was deleted" if count else "it does not exist at Scaleway"
 
 
-def _list_with(kind: str, inputs: Mapping[str, Any]) -> tuple[str, str, Mapping[str, str]] | None:
-    """Return the list that a resource would be in: its path, its key in the answer, and what narrows it down."""
-    match kind:
+def _list_request(type_token: str, inputs: Mapping[str, Any]) -> tuple[str, str, Mapping[str, str]] | None:
+    """Return the API path, response key and query parameters of the list that would contain the resource."""
+    match type_token:
         case "scaleway:ipam/ip:Ip":
             network = inputs["sources"][0]["privateNetworkId"].rpartition("/")[2]
             return f"/ipam/v1/regions/{inputs['region']}/ips", "ips", {"private_network_id": network}
@@ -44,23 +45,23 @@ def _list_with(kind: str, inputs: Mapping[str, Any]) -> tuple[str, str, Mapping[
 
 
 async def _delete(
-    key: str, path: str, name: str, query: Mapping[str, str], inputs: Mapping[str, Any], known: Collection[str]
+    key: str, path: str, list_key: str, query: Mapping[str, str], inputs: Mapping[str, Any], known_ids: Collection[str]
 ) -> int:
-    """Delete what is in a list as it was wanted, and not ``known``; return how many there were."""
+    """Delete the listed resources that match ``inputs`` and are not in ``known_ids``, and return their count."""
     async with Client(key) as client:
-        found = [
-            each["id"]
-            async for each in client.listed(path, name, **query)
-            if each["id"] not in known and _is_wanted(each, inputs)
+        orphan_ids = [
+            item["id"]
+            async for item in client.listed(path, list_key, **query)
+            if item["id"] not in known_ids and _is_match(item, inputs)
         ]
-        for identity in found:
-            await client.delete(f"{path}/{identity}")
-    return len(found)
+        for orphan_id in orphan_ids:
+            await client.delete(f"{path}/{orphan_id}")
+    return len(orphan_ids)
 
 
-def _is_wanted(there: Mapping[str, Any], inputs: Mapping[str, Any]) -> bool:
-    """Whether it has the tags and the name, or the address, which the API has with the length of its network."""
-    same = there.get("name") == inputs.get("name")
+def _is_match(item: Mapping[str, Any], inputs: Mapping[str, Any]) -> bool:
+    """Return whether the tags and the name or address match. The API returns an address with its prefix length."""
+    matches = item.get("name") == inputs.get("name")
     if "address" in inputs:
-        same = there["address"].partition("/")[0] == inputs["address"]
-    return same and set(inputs["tags"]) <= set(there["tags"])
+        matches = item["address"].partition("/")[0] == inputs["address"]
+    return matches and set(inputs["tags"]) <= set(item["tags"])

@@ -16,25 +16,30 @@ from typing import Any
 
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.migrations import pending_changes
-from talos_stacks.pulumi_cli.recover import RecoverError, Stack, said
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, parse_json
 
 _STEPS_KEY = "talosStacksSteps"
 
 
-def pulumi_arguments(engine: Path, arguments: Sequence[str]) -> list[str]:
+def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
     """Prepare ``plan`` or ``apply``, and return the arguments of the pulumi command that completes it.
 
-    Raises RecoverError if a preview fails or differs from the plan.
+    Raises PulumiError if a preview fails or differs from the plan.
     """
-    parser = argparse.ArgumentParser(prog=arguments[0], description=__doc__)
-    parser.add_argument("--stack", required=True)
-    parser.add_argument("file", type=Path, help="the plan")
+    parser = argparse.ArgumentParser(prog=f"talos-stacks-pulumi {arguments[0]}", description=__doc__)
+    parser.add_argument("--stack", required=True, help="the stack to update")
+    parser.add_argument("file", type=Path, help="the plan file that `plan` writes and `apply` reads")
     options = parser.parse_args(arguments[1:])
     prepare = _plan if arguments[0] == "plan" else _apply
-    return [*prepare(Stack(engine, options.stack), options.file), "--stack", options.stack, "--non-interactive"]
+    return [
+        *prepare(PulumiStack(executable, options.stack), options.file),
+        "--stack",
+        options.stack,
+        "--non-interactive",
+    ]
 
 
-def _plan(stack: Stack, file: Path) -> list[str]:
+def _plan(stack: PulumiStack, file: Path) -> list[str]:
     file.unlink(missing_ok=True)
     if not (changes := pending_changes(stack)):
         return ["preview", "--save-plan", str(file)]
@@ -43,7 +48,7 @@ def _plan(stack: Stack, file: Path) -> list[str]:
     return ["preview"]
 
 
-def _apply(stack: Stack, file: Path) -> list[str]:
+def _apply(stack: PulumiStack, file: Path) -> list[str]:
     update = ["up", "--yes", "--skip-preview"]
     planned = _read_summary(file)
     if planned is None:
@@ -53,7 +58,7 @@ def _apply(stack: Stack, file: Path) -> list[str]:
         differences = sorted(set(planned[_STEPS_KEY]) ^ set(current[_STEPS_KEY]))
         lines = [f"  {'no longer' if step in planned[_STEPS_KEY] else 'not'} planned: {step}" for step in differences]
         headline = f"{file}: stack {stack.name} changed after this plan was made; nothing was applied. Run plan again"
-        raise RecoverError("\n".join([headline, *(lines or ["  the stack file or a file in patches/ differs"])]))
+        raise PulumiError("\n".join([headline, *(lines or ["  the stack file or a file in patches/ differs"])]))
     return update
 
 
@@ -66,12 +71,12 @@ def _read_summary(file: Path) -> dict[str, Any] | None:
     return None
 
 
-def _summarize(stack: Stack) -> dict[str, Any]:
+def _summarize(stack: PulumiStack) -> dict[str, Any]:
     """Run a preview, and return its steps with a digest of the files that determine their values."""
-    ended = stack.pulumi("preview", "--json")
-    if ended.returncode:
-        raise RecoverError(said(stack.pulumi("preview")))  # the same errors, as text
-    preview = json.JSONDecoder().raw_decode(ended.stdout, ended.stdout.index("{"))[0]
+    result = stack.run("preview", "--json")
+    if result.returncode:
+        raise PulumiError(combined_output(stack.run("preview")))  # the same errors, as text
+    preview = parse_json(result.stdout)
     steps = sorted(
         " ".join([step["op"], step["urn"], *sorted(step.get("diffReasons") or ())])
         for step in preview.get("steps") or ()

@@ -1,8 +1,8 @@
-"""The way to machines behind a gateway, open for as long as the engine works: ``platform.talosApi.open: during-up``.
+"""Open a gateway's port forwards to the nodes while Pulumi runs (``platform.talosApi.open: during-up``).
 
-Its ports are no resources: a run that fails or is killed would leave them open. This process opens them before the
-engine begins and whenever one is missing, as in a first run, which makes the gateway. It shuts them when the engine has
-ended, however it ended: docs/adr/0047.
+The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. This process
+opens them before Pulumi starts and keeps adding missing ones, since the first update creates the gateway itself. It
+closes them when Pulumi exits for any reason. See docs/adr/0047.
 """
 
 import argparse
@@ -20,113 +20,118 @@ from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.clients.scaleway.gateway import Gateway, Port
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.processes import signals_left_to
-from talos_stacks.pulumi_cli.recover import Stack
+from talos_stacks.pulumi_cli.stack import MEMBERSHIP_TYPE, PulumiStack, run_pulumi
+from talos_stacks.pulumi_state import of_type
 from talos_stacks.topology import ScalewaySettings, Topology, TopologyError, load
 from talos_stacks.topology.port_forwards import KEPT, openings
 
-_CLUSTER, _KEY = f"{PROJECT}:cluster", "scalewaySecretKey"
-_MEMBERSHIP = "talos-lifecycle:index:Membership"
-_PACE = 3.0  # seconds
-_TRIES = 5
-_NOTHING: Mapping[str, str] = {}
+_CLUSTER_CONFIG = f"{PROJECT}:cluster"
+_SECRET_KEY_NAME = "scalewaySecretKey"  # noqa: S105 - the name of a config key
+_POLL_SECONDS = 3.0
+_CLOSE_ATTEMPTS = 5
+_NO_VARIABLES: Mapping[str, str] = {}
 
 
-class DoorError(Exception):
-    """The ports cannot be opened, or may still be open; the text says what to do."""
+class PortForwardError(Exception):
+    """The ports cannot be opened, or may still be open. The message includes the fix."""
 
 
 @dataclass(frozen=True)
-class Door:
-    """The ports of a gateway that lead to the machines of a stack."""
+class PortForwards:
+    """The gateway's port forwards to the nodes of one stack."""
 
     stack: str
     settings: ScalewaySettings
     ports: frozenset[Port]
     key: str = field(repr=False)
 
-    async def around(self, command: Sequence[str], folder: Path | None, variables: Mapping[str, str]) -> int:
-        """Run a command with the ports open; return its exit code, and never 0 where one may still be open.
+    async def run(self, command: Sequence[str], folder: Path | None, variables: Mapping[str, str]) -> int:
+        """Run a command with the ports open and return its exit code, which is never 0 if a port may still be open.
 
-        Raises DoorError where they cannot be opened: then nothing has begun.
+        Raises PortForwardError, without starting the command, if the ports cannot be opened.
         """
         try:
-            said = await self._open("")
+            last_message = await self._open("")
         except BaseException:
-            await self.shut()
+            await self.close()
             raise
         process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, KEPT: "yes"})
         with signals_left_to(process):
-            keeping = asyncio.create_task(self._keep_open(said))
+            keep_open = asyncio.create_task(self._keep_open(last_message))
             code = await asyncio.to_thread(process.wait)
-            keeping.cancel()
-            await asyncio.wait([keeping])
+            keep_open.cancel()
+            await asyncio.wait([keep_open])
             try:
-                await self.shut()
-            except DoorError as error:
-                _say(error)
+                await self.close()
+            except PortForwardError as error:
+                _print(error)
                 return code or 1
         return code
 
-    async def shut(self) -> int:
-        """Shut the ports and return how many were open. Raises DoorError where one may still be, after some tries."""
-        for tried in range(_TRIES):
-            await asyncio.sleep(_PACE if tried else 0)
+    async def close(self) -> int:
+        """Close the ports and return how many were open. Raises PortForwardError after several failed attempts."""
+        for attempt in range(_CLOSE_ATTEMPTS):
+            await asyncio.sleep(_POLL_SECONDS if attempt else 0)
             try:
                 async with _gateway(self.settings, self.key) as gateway:
                     return await gateway.shut(self.ports)
-            except DoorError as error:
-                said = error
-        raise DoorError(
-            f"THE MACHINES OF {self.stack} MAY STILL BE OPEN TO THE WHOLE INTERNET: {said};"
-            f" `make recover STACK={self.stack}` tries to shut them again"
+            except PortForwardError as error:
+                last_error = error
+        raise PortForwardError(
+            f"THE NODES OF {self.stack} MAY STILL BE OPEN TO THE WHOLE INTERNET: {last_error};"
+            f" run `make recover STACK={self.stack}` to try closing the ports again"
         )
 
-    async def _keep_open(self, said: str) -> None:
+    async def _keep_open(self, last_message: str) -> None:
         while True:
-            await asyncio.sleep(_PACE)
+            await asyncio.sleep(_POLL_SECONDS)
             try:
-                said = await self._open(said)
-            except DoorError as error:
-                said = _once(str(error), said)
+                last_message = await self._open(last_message)
+            except PortForwardError as error:
+                last_message = _print_if_new(str(error), last_message)
 
-    async def _open(self, said: str) -> str:
-        """Open what is not; say why that was refused, unless it was ``said`` before, and return it."""
+    async def _open(self, last_message: str) -> str:
+        """Open the missing ports. Print any new reason for failure, and return the last message printed."""
         async with _gateway(self.settings, self.key) as gateway:
-            return _once(await gateway.open(self.ports), said)
+            return _print_if_new(await gateway.open(self.ports), last_message)
 
 
-def around(
-    engine: Path, arguments: Sequence[str], folder: Path | None = None, variables: Mapping[str, str] = _NOTHING
+def run_with_open_ports(
+    executable: Path, arguments: Sequence[str], folder: Path | None = None, variables: Mapping[str, str] = _NO_VARIABLES
 ) -> int | None:
-    """Run pulumi with the ports open where the stack file asks for that, and return its exit code; None elsewhere."""
+    """Run Pulumi with the ports open and return its exit code. Return None if the stack does not use ``during-up``."""
     try:
-        door = _of(Stack(engine, _name(engine, arguments, folder), folder), ["during-up"])
-        return asyncio.run(door.around([str(engine), *arguments], folder, variables)) if door else None
-    except DoorError as error:
-        _say(error)
+        stack = PulumiStack(executable, _stack_name(executable, arguments, folder), folder)
+        forwards = _load_forwards(stack, ["during-up"])
+        return asyncio.run(forwards.run([str(executable), *arguments], folder, variables)) if forwards else None
+    except PortForwardError as error:
+        _print(error)
         return 1
 
 
-def shut_after(engine: Path, name: str) -> int:
-    """Shut what a killed run of a stack left open; return 1 where that cannot be done."""
+def close_leftover_ports(stack: PulumiStack) -> int:
+    """Close the ports that an interrupted update left open. Return 0, or 1 on failure."""
     try:
-        door = _of(Stack(engine, name), [False, "during-up"])
-        if door and asyncio.run(door.shut()):
-            _say(f"the machines of {name} were still open to the Internet, and are not any more")
-    except DoorError as error:
-        _say(error)
+        forwards = _load_forwards(stack, [False, "during-up"])
+        if forwards and asyncio.run(forwards.close()):
+            _print(f"the nodes of {stack.name} were still open to the Internet; closed their ports")
+    except PortForwardError as error:
+        _print(error)
         return 1
     return 0
 
 
-async def opened(topology: Topology, secrets: Mapping[str, str]) -> dict[str, str]:
-    """Return since when which machine is open to the Internet, by its address, whoever opened it. Raises DoorError."""
-    if not isinstance(topology.platform, ScalewaySettings) or _KEY not in secrets:
+async def open_since(topology: Topology, secrets: Mapping[str, str]) -> dict[str, str]:
+    """Return, by node address, the time since which a port to it is open, whoever opened it.
+
+    Raises PortForwardError.
+    """
+    if not isinstance(topology.platform, ScalewaySettings) or _SECRET_KEY_NAME not in secrets:
         return {}
-    machines = {str(node.address) for node in topology.nodes}
-    async with _gateway(topology.platform, secrets[_KEY]) as gateway:
-        found = await gateway.ports()
-    return {port.address: each.since for port, each in found.items() if port.address in machines}
+    addresses = {str(node.address) for node in topology.nodes}
+    async with _gateway(topology.platform, secrets[_SECRET_KEY_NAME]) as gateway:
+        rules = await gateway.ports()
+    return {port.address: rule.since for port, rule in rules.items() if port.address in addresses}
 
 
 @contextlib.asynccontextmanager
@@ -136,53 +141,50 @@ async def _gateway(settings: ScalewaySettings, key: str) -> AsyncIterator[Gatewa
         async with Client(key) as client:
             yield Gateway(client, settings.zone, address)
     except ScalewayError as error:
-        raise DoorError(f"the gateway {address}: {error}") from None
+        raise PortForwardError(f"gateway {address}: {error}") from None
 
 
-def _of(stack: Stack, when: Sequence[object]) -> Door | None:
-    """Return the door of a stack whose file says one of these of it; None for all others, and for faults."""
+def _load_forwards(stack: PulumiStack, modes: Sequence[object]) -> PortForwards | None:
+    """Return a stack's port forwards if ``talosApi.open`` is one of ``modes``. Return None for an invalid stack."""
     try:
-        topology = load(stack.config().get(_CLUSTER, {}).get("objectValue"))
+        topology = load(stack.config().get(_CLUSTER_CONFIG, {}).get("objectValue"))
     except TopologyError:
         return None
     settings = topology.platform
-    if not isinstance(settings, ScalewaySettings) or settings.door not in when:
+    if not isinstance(settings, ScalewaySettings) or settings.door not in modes:
         return None
-    key = stack.config("--show-secrets").get(f"{PROJECT}:{_KEY}", {}).get("value")
+    key = stack.config("--show-secrets").get(f"{PROJECT}:{_SECRET_KEY_NAME}", {}).get("value")
     if not key:
-        raise DoorError(
-            f"the ports of the gateway are opened and shut with the secrets of {stack.name}, which cannot be read: set"
-            " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and see `pulumi config`"
+        raise PortForwardError(
+            f"cannot read the secrets of {stack.name}, which are needed to open and close the gateway's ports; set"
+            " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and check with `pulumi config`"
         )
-    found = openings(topology, _on_record(stack))
-    return Door(
-        stack.name, settings, frozenset(Port(each.public_port, str(each.address), each.port) for each in found), key
-    )
+    rules = openings(topology, _deployed_addresses(stack))
+    ports = frozenset(Port(rule.public_port, str(rule.address), rule.port) for rule in rules)
+    return PortForwards(stack.name, settings, ports, key)
 
 
-def _on_record(stack: Stack) -> Iterator[IPv4Address]:
-    """Yield the machines of the last run: one that is no longer in the stack file still has to leave the cluster."""
-    for resource in stack.deployment().get("resources", []):
-        if resource["type"] == _MEMBERSHIP:
-            yield IPv4Address(resource["inputs"]["address"])
+def _deployed_addresses(stack: PulumiStack) -> Iterator[IPv4Address]:
+    """Yield the node addresses in the state. A node that has left the stack file must be reached to be removed."""
+    for resource in of_type(stack.deployment().get("resources", []), MEMBERSHIP_TYPE):
+        yield IPv4Address(resource["inputs"]["address"])
 
 
-def _name(engine: Path, arguments: Sequence[str], folder: Path | None) -> str:
-    """Return the stack that pulumi takes."""
+def _stack_name(executable: Path, arguments: Sequence[str], folder: Path | None) -> str:
+    """Return the name of the stack that Pulumi will use."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument("-s", "--stack", default=os.environ.get("PULUMI_STACK"))
     if name := parser.parse_known_args(arguments)[0].stack:
         return str(name)
-    command = [str(engine), "stack", "--show-name", "--non-interactive"]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout.strip()
+    return run_pulumi(executable, "stack", "--show-name", folder=folder).stdout.strip()
 
 
-def _once(line: str, said: str) -> str:
-    """Say a line that is another one than before, and return the last that was said."""
-    if line and line != said:
-        _say(line)
-    return line or said
+def _print_if_new(line: str, last_message: str) -> str:
+    """Print a line unless it repeats the previous one, and return the last line printed."""
+    if line and line != last_message:
+        _print(line)
+    return line or last_message
 
 
-def _say(line: object) -> None:
+def _print(line: object) -> None:
     sys.stderr.write(f"{line}\n")

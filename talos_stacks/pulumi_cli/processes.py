@@ -1,4 +1,4 @@
-"""Ending processes by their numbers, with the caution that numbers are used again, and waiting for one to end."""
+"""Inspect, signal and wait for processes by PID. PIDs are reused, so check a process's command line first."""
 
 import contextlib
 import os
@@ -10,7 +10,7 @@ from pathlib import Path
 
 
 def command_of(pid: int) -> str:
-    """Return the command line of a process, empty when it is gone."""
+    """Return a process's command line, or "" if it has exited."""
     if Path("/proc/self").exists():
         try:
             return Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
@@ -21,24 +21,24 @@ def command_of(pid: int) -> str:
 
 
 def end(processes: Iterable[int]) -> None:
-    """Ask processes to end, then make them."""
-    left = list(processes)
-    send(left, signal.SIGTERM)
-    wait_until(lambda: not any(running(pid) for pid in left), within=3.0)
-    send([pid for pid in left if running(pid)], signal.SIGKILL)
+    """Send SIGTERM to processes, and SIGKILL to those that still run after three seconds."""
+    pids = list(processes)
+    send(pids, signal.SIGTERM)
+    wait_until(lambda: not any(running(pid) for pid in pids), within=3.0)
+    send([pid for pid in pids if running(pid)], signal.SIGKILL)
 
 
 def send(processes: Iterable[int], number: signal.Signals) -> None:
-    """Send a signal to processes that may have ended."""
+    """Send a signal to processes, ignoring those that have exited."""
     for pid in processes:
         try:
             os.kill(pid, number)
-        except OSError:  # ended meanwhile
+        except OSError:  # already exited
             continue
 
 
 def running(pid: int) -> bool:
-    """Tell whether a process runs; an ended one that nobody has waited for does not."""
+    """Return whether a process is running. A zombie is not."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except OSError:
@@ -46,7 +46,7 @@ def running(pid: int) -> bool:
 
 
 def wait_until(condition: Callable[[], bool], within: float = 10.0) -> None:
-    """Poll until ``condition`` holds or ``within`` seconds are over."""
+    """Poll until ``condition`` is true or ``within`` seconds have passed."""
     deadline = time.monotonic() + within
     while not condition() and time.monotonic() < deadline:
         time.sleep(0.02)
@@ -54,13 +54,13 @@ def wait_until(condition: Callable[[], bool], within: float = 10.0) -> None:
 
 @contextlib.contextmanager
 def signals_left_to(process: subprocess.Popen[bytes]) -> Iterator[None]:
-    """Let ``process`` decide what an interrupt means (the terminal sends it to both); pass a request to end on."""
-    before = {
+    """Leave SIGINT to ``process``, which also gets it from the terminal, and forward SIGTERM to it."""
+    previous_handlers = {
         signal.SIGINT: signal.signal(signal.SIGINT, lambda *_: None),
         signal.SIGTERM: signal.signal(signal.SIGTERM, lambda *_: process.terminate()),
     }
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)

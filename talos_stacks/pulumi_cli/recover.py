@@ -1,280 +1,222 @@
-"""``python -m talos_stacks.pulumi_cli recover --stack STACK``: make a stack ready again after a run that was killed.
-
-Where the state itself cannot be read any more, the newest copy that the engine kept can take its place.
-
-A killed run leaves its lock, and what it was making when it died stands in the state as pending. Owned here: telling a
-lock that was left behind from one that is in use, and clearing both without a question. No resource is dropped: only
-the stack itself is refreshed, no provider is asked. Refused: a lock that is or may be in use.
-"""
+"""The ``recover`` command: make a stack usable again after an interrupted update."""
 
 import argparse
-import json
 import os
-import re
 import socket
-import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.pulumi_cli.processes import command_of
-from talos_stacks.pulumi_cli.stack_errors import DAMAGED, NO_STACK, explained
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
+from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCK_ENTRY, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
+from talos_stacks.pulumi_state import of_type, resource_name
 
 if TYPE_CHECKING:
-    from talos_stacks.pulumi_cli.state_backups import Copy
+    from talos_stacks.pulumi_cli.state_backups import StateBackup
 
-LOCK = re.compile(r"created by (?P<user>.+)@(?P<host>[^@]+) \(pid (?P<pid>\d+)\) at (?P<since>\S+)")
-"""One lock in the engine's message on a file or bucket backend."""
-LOST = re.compile(f"{DAMAGED.pattern}|{NO_STACK.pattern}", re.I)
-"""What the engine says of a state that is damaged or gone."""
-LOCKED = re.compile(r"currently locked by|another update is currently in progress", re.I)
-REPEATABLE = ("pulumi:", "talos-stacks:", "talos:")
-"""Types whose creation can be repeated, because nothing outside the state is made twice: secrets, a schematic and a
-configuration that come out the same, a bootstrap that is looked for first, a kubeconfig that is read."""
+_ABOUT = """Make a stack usable again after an interrupted update.
 
+Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
+from the state, and no provider is queried. Aborts if the lock is, or may be, held by a running update.
 
-class RecoverError(Exception):
-    """The stack was left as it is; the text says why and what to do."""
+If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
+_IDEMPOTENT_TYPES = ("pulumi:", "talos-stacks:", "talos:")
+"""Type prefixes whose creation can be repeated without duplicating anything outside the state.
+
+Secrets, schematics and machine configs come out the same, a bootstrap is checked for first, and a kubeconfig is only
+read."""
 
 
 @dataclass(frozen=True)
-class Holder:
-    """Who holds a lock, as far as the backend tells."""
+class LockHolder:
+    """The process that holds a stack's lock, as the backend reports it."""
 
     host: str
     pid: int
     text: str
 
     def alive(self) -> bool | None:
-        """Tell whether the run is still running; None where that cannot be seen from here."""
+        """Return whether the process is still running, or None if it is on another host."""
         if self.host != socket.gethostname():
             return None
         return "pulumi" in command_of(self.pid)
 
 
-UNKNOWN = Holder("", 0, "the backend does not say by whom")
+_UNKNOWN_HOLDER = LockHolder("", 0, "the backend does not name the holder")
 
 
-class Stack:
-    """One stack, through the command line of the engine; its questions are never asked."""
+def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
+    """Recover a stack and return one line per action. Raises PulumiError if an update is or may be running.
 
-    def __init__(self, engine: Path, name: str, folder: Path | None = None) -> None:
-        """Work on the stack ``name`` with this ``pulumi``, in a folder if not in this one."""
-        self._engine = engine
-        self._folder = folder
-        self.name = name
-
-    def pulumi(
-        self, *arguments: str, given: str | None = None, variables: Mapping[str, str] | None = None
-    ) -> "subprocess.CompletedProcess[str]":
-        """Run ``pulumi ARGUMENTS`` on this stack; its output may hold ciphertexts, never a secret."""
-        command = [str(self._engine), *arguments, "--stack", self.name, "--non-interactive", "--color", "never"]
-        return subprocess.run(
-            command, cwd=self._folder, env=variables, input=given, capture_output=True, text=True, check=False
-        )
-
-    def deployment(self) -> dict[str, Any]:
-        """Return the state, secrets encrypted."""
-        ended = self.pulumi("stack", "export")
-        if ended.returncode:
-            raise RecoverError(said(ended))
-        found: dict[str, Any] = json.loads(ended.stdout).get("deployment") or {}
-        return found
-
-    def config(self, *options: str) -> dict[str, Any]:
-        """Return the configuration, empty where it cannot be read; ``--show-secrets`` decrypts what is secret."""
-        ended = self.pulumi("config", "--json", *options)
-        found: dict[str, Any] = json.loads(ended.stdout) if ended.returncode == 0 else {}
-        return found
-
-    def clear(self, deployment: dict[str, Any]) -> list[Holder] | None:
-        """Clear pending operations; where a lock forbids it, return who holds it (empty: the backend does not say)."""
-        # Without a target every resource would be read again, and one that a provider does not find would be dropped.
-        roots = [r["urn"] for r in deployment.get("resources", []) if r["type"] == "pulumi:pulumi:Stack"]
-        target = [argument for urn in roots for argument in ("--target", urn)]
-        ended = self.pulumi("refresh", "--yes", "--skip-preview", "--clear-pending-creates", *target)
-        if ended.returncode == 0:
-            return None
-        text = said(ended)
-        if not LOCKED.search(text):
-            raise RecoverError(text)
-        return holders_in(text)
-
-    def backend(self) -> str:
-        """Return the URL of the backend, empty where nobody is logged in."""
-        ended = subprocess.run([self._engine, "whoami", "--json"], capture_output=True, text=True, check=False)
-        return str(json.loads(ended.stdout)["url"]) if ended.returncode == 0 else ""
-
-    def restore(self, deployment: dict[str, Any]) -> None:
-        """Put another state in the place of this one."""
-        state = json.dumps({"version": 3, "deployment": deployment})
-        self.pulumi("stack", "init")  # where it is gone; otherwise it is there, and stays
-        ended = self.pulumi("stack", "import", "--force", given=state)
-        if ended.returncode:
-            raise RecoverError(said(ended))
-
-    def unlock(self) -> None:
-        """Remove every lock."""
-        ended = self.pulumi("cancel", "--yes")
-        if ended.returncode:
-            raise RecoverError(said(ended))
-
-
-def recover(stack: Stack, force: bool, restore: str = "") -> list[str]:
-    """Return what was done, a line each. Raises RecoverError when a run is or may be still running.
-
-    ``restore`` is ``yes`` for the newest copy where the state cannot be read, or the time of one, for that in any case.
+    Args:
+        force: Assume that a lock holder on another host is dead.
+        restore: ``yes`` restores the newest backup if the state is unreadable. A timestamp always restores that backup.
     """
-    url = stack.backend()
-    done = remove_unreadable(stack, url, force)
+    url = stack.backend_url()
+    actions = _remove_partial_files(stack, url, force)
     if restore not in ("", "yes"):
-        done.append(restored(stack, url, copies_of(stack, url), restore))
+        actions.append(_restore_backup(stack, url, _list_backups(stack, url), restore))
     try:
-        deployment, holders = cleared_of(stack)
-    except RecoverError as error:
-        copies = copies_of(stack, url) if LOST.search(str(error)) else []
-        if not copies and not DAMAGED.search(str(error)):
+        deployment, holders = _export_and_clear(stack)
+    except PulumiError as error:
+        is_corrupt = CORRUPT_STATE.search(str(error))
+        backups = _list_backups(stack, url) if is_corrupt or NO_STACK.search(str(error)) else []
+        if not backups and not is_corrupt:
             raise
-        done.append(restored(stack, url, copies, restore))
-        deployment, holders = cleared_of(stack)
-    if not deployment.get("resources") and (copies := copies_of(stack, url)):
-        done.append(f"nothing is on record; if something should be: {_choice(stack, copies)}")
+        actions.append(_restore_backup(stack, url, backups, restore))
+        deployment, holders = _export_and_clear(stack)
+    if not deployment.get("resources") and (backups := _list_backups(stack, url)):
+        actions.append(f"the state is empty, but has backups. {_restore_hint(stack, backups)}")
     if holders is not None:
-        refuse_living(stack, holders or [UNKNOWN], force)
+        _require_dead_holders(stack, holders or [_UNKNOWN_HOLDER], force)
         stack.unlock()
-        done += [f"lock removed: {holder.text}" for holder in holders or [UNKNOWN]]
-        deployment = stack.deployment()  # as the killed run left it at last
-        if stack.clear(deployment) is not None:
-            raise RecoverError(f"another run of {stack.name} has started in the meantime; nothing more was changed")
+        actions += [f"lock removed: {holder.text}" for holder in holders or [_UNKNOWN_HOLDER]]
+        deployment = stack.deployment()  # the interrupted update may have written again since the first export
+        if _clear_pending(stack, deployment) is not None:
+            raise PulumiError(f"another update of {stack.name} has just started; nothing more was changed")
     pending = deployment.get("pending_operations") or []
-    return done + [line for operation in pending for line in cleared(stack, operation)]
+    return actions + [line for operation in pending for line in clean_up_operation(stack, operation)]
 
 
-def cleared_of(stack: Stack) -> tuple[dict[str, Any], list[Holder] | None]:
-    """Return the state as it was, and who holds the lock that forbids to clear what is pending in it."""
+def _export_and_clear(stack: PulumiStack) -> tuple[dict[str, Any], list[LockHolder] | None]:
+    """Return the state before clearing its pending operations, and the result of ``_clear_pending``."""
     deployment = stack.deployment()
-    return deployment, stack.clear(deployment)
+    return deployment, _clear_pending(stack, deployment)
 
 
-def copies_of(stack: Stack, url: str) -> "list[Copy]":
-    """Return the newest copies of a state that can be read; none where the backend keeps no files."""
-    from talos_stacks.pulumi_cli.state_backups import (  # a tenth of a second, for those who lost a state
-        NoAnswerError,
-        newest,
-    )
+def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockHolder] | None:
+    """Clear pending operations and return None. If the stack is locked, return the holders that the backend names."""
+    # Without a target, every resource would be refreshed, and any that its provider cannot find would be dropped.
+    roots = of_type(deployment.get("resources", []), "pulumi:pulumi:Stack")
+    targets = [argument for root in roots for argument in ("--target", root["urn"])]
+    result = stack.run("refresh", "--yes", "--skip-preview", "--clear-pending-creates", *targets)
+    if result.returncode == 0:
+        return None
+    output = combined_output(result)
+    if not LOCKED.search(output):
+        raise PulumiError(output)
+    return holders_in(output)
+
+
+def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
+    """Return the newest readable backups, or none if the backend does not expose its files."""
+    from talos_stacks.pulumi_cli import state_backups  # takes 0.1 s to import, and is rarely needed
 
     try:
-        return newest(url, stack.name)
-    except NoAnswerError:
+        return state_backups.newest_backups(url, stack.name)
+    except state_backups.BackendUnreadableError:
         return []
 
 
-def restored(stack: Stack, url: str, copies: "Sequence[Copy]", wanted: str) -> str:
-    """Put a copy of a state in its place if that is agreed to, and say which. Raises RecoverError."""
-    if not copies:
-        raise RecoverError(f"the state of {stack.name} cannot be read, and {url} shows no copy of it that can")
-    copy = next((copy for copy in copies if wanted in ("yes", copy.when)), None)
-    if copy is None:
-        what = f"there is no copy of {wanted}" if wanted else f"the state of {stack.name} cannot be read"
-        raise RecoverError(f"{what}; nothing was changed. {_choice(stack, copies)}")
-    stack.restore(copy.deployment)
-    return f"the state is the copy of {copy}: `make preview STACK={stack.name}` shows what is not in it"
+def _restore_backup(stack: PulumiStack, url: str, backups: "Sequence[StateBackup]", requested: str) -> str:
+    """Restore the backup that ``--restore`` selects, and return a line that names it. Raises PulumiError."""
+    if not backups:
+        raise PulumiError(f"the state of {stack.name} cannot be read, and {url} has no readable backup of it")
+    backup = next((backup for backup in backups if requested in ("yes", backup.timestamp)), None)
+    if backup is None:
+        problem = f"there is no backup from {requested}" if requested else f"the state of {stack.name} cannot be read"
+        raise PulumiError(f"{problem}; nothing was changed. {_restore_hint(stack, backups)}")
+    stack.import_state(backup.deployment)
+    return f"restored the state from the backup of {backup}; `make preview STACK={stack.name}` shows what it lacks"
 
 
-def _choice(stack: Stack, copies: "Sequence[Copy]") -> str:
-    there = "; ".join(map(str, copies))
+def _restore_hint(stack: PulumiStack, backups: "Sequence[StateBackup]") -> str:
     return (
-        f"There are copies of {there}. `make recover STACK={stack.name} RESTORE={copies[0].when}` puts that one in its"
-        " place; what runs did after it is not in it"
+        f"Available backups: {'; '.join(map(str, backups))}. To restore the newest, run"
+        f" `make recover STACK={stack.name} RESTORE={backups[0].timestamp}`. It does not include later updates"
     )
 
 
-def remove_unreadable(stack: Stack, url: str, force: bool) -> list[str]:
-    """Remove what a killed run left half written, which can stop every other command."""
+def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str]:
+    """Remove partially written files from a file backend. They can make every Pulumi command fail."""
     if not url.startswith(SCHEME):
         return []
     files = StateFiles(url, stack.name)
-    broken = files.unreadable()
-    if not broken:
+    partial = files.unreadable()
+    if not partial:
         return []
-    refuse_living(stack, holders_in("\n".join(files.locks())), force)
-    for path in broken:
+    _require_dead_holders(stack, holders_in("\n".join(files.locks())), force)
+    for path in partial:
         path.unlink(missing_ok=True)
-    return [f"removed, half written: {path}" for path in broken]
+    return [f"removed a partially written file: {path}" for path in partial]
 
 
-def holders_in(text: str) -> list[Holder]:
-    """Return who holds locks according to the engine."""
-    return [Holder(found["host"], int(found["pid"]), found[0]) for found in LOCK.finditer(text)]
+def holders_in(text: str) -> list[LockHolder]:
+    """Return the lock holders listed in Pulumi's error message."""
+    return [LockHolder(entry["host"], int(entry["pid"]), entry[0]) for entry in LOCK_ENTRY.finditer(text)]
 
 
-def refuse_living(stack: Stack, holders: Sequence[Holder], force: bool) -> None:
-    """Raise RecoverError unless every holder is dead; ``force`` vouches for those that cannot be seen from here."""
+def _require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], force: bool) -> None:
+    """Raise PulumiError unless every holder is dead. ``force`` assumes that for holders on other hosts."""
     for holder in holders:
         if holder.alive():
-            raise RecoverError(
-                f"a run of {stack.name} is still running: {holder.text}; nothing was changed. Wait for it, or"
-                " interrupt it with Ctrl-C, which lets it finish its steps and write its state"
+            raise PulumiError(
+                f"an update of {stack.name} is still running: {holder.text}; nothing was changed. Wait for it, or"
+                " interrupt it with Ctrl-C, which lets it finish its current steps and save the state"
             )
-    unseen = [holder.text for holder in holders if holder.alive() is None]
-    if unseen and not force:
-        who = "; ".join(unseen)
-        raise RecoverError(
-            f"{stack.name} is locked ({who}), and from here it cannot be seen whether that run is still running;"
-            f" nothing was changed. When it is dead: make recover STACK={stack.name} FORCE=yes"
+    remote = [holder.text for holder in holders if holder.alive() is None]
+    if remote and not force:
+        raise PulumiError(
+            f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
+            f" running; nothing was changed. If it has stopped, run: make recover STACK={stack.name} FORCE=yes"
         )
 
 
-def cleared(stack: Stack, operation: dict[str, Any]) -> list[str]:
-    """Say what a cleared operation means for the next run, and delete what it left where that is known."""
+def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[str]:
+    """Describe a cleared pending operation, and delete the resource it orphaned if that can be identified."""
     resource = operation["resource"]
-    what = f"{resource['type']} {resource['urn'].rpartition('::')[2]}"
-    lines = [f"no longer pending, interrupted while {operation['type']}: {what}"]
-    if operation["type"] == "creating" and not resource["type"].startswith(REPEATABLE):
-        lines.append(f"  {_left_by(stack, resource)}")
+    lines = [f"no longer pending, interrupted while {operation['type']}: {resource['type']} {resource_name(resource)}"]
+    if operation["type"] == "creating" and not resource["type"].startswith(_IDEMPOTENT_TYPES):
+        lines.append(f"  {_handle_orphan(stack, resource)}")
     return lines
 
 
-def _left_by(stack: Stack, resource: dict[str, Any]) -> str:
-    """Say what became of something that was being made."""
+def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
     if resource["type"].startswith("scaleway:"):
-        from talos_stacks.pulumi_cli.orphans import deleted  # it works with the class above
+        from talos_stacks.pulumi_cli.orphans import delete_orphan  # slow to import
 
-        if told := deleted(stack, resource):
-            return told
+        if outcome := delete_orphan(stack, resource):
+            return outcome
     return (
-        "it may exist without being in the state, with nothing on it yet: if the next run says that it already exists,"
-        " remove it there and run again"
+        "it may exist without being in the state, with no data on it yet; if the next update reports that it already"
+        " exists, delete it on the platform and run the update again"
     )
 
 
-def said(ended: "subprocess.CompletedProcess[str]") -> str:
-    """Return what a failed command printed."""
-    return "\n".join(part.strip() for part in (ended.stdout, ended.stderr) if part.strip())
-
-
-def main(engine: Path, arguments: Sequence[str]) -> int:
-    """Return 0 when the stack is ready for the next run, 1 when it was left alone."""
-    parser = argparse.ArgumentParser(prog="recover", description=__doc__)
-    parser.add_argument("--stack", default=os.environ.get("PULUMI_STACK"), required="PULUMI_STACK" not in os.environ)
-    parser.add_argument("--force", action="store_true", help="the run that holds the lock is dead")
+def main(executable: Path, arguments: Sequence[str]) -> int:
+    """Return 0 if the stack is ready for the next update, and 1 otherwise."""
+    parser = argparse.ArgumentParser(
+        prog="talos-stacks-pulumi recover", description=_ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument(
-        "--restore", default="", metavar="TIME", help="put the copy of that time, or `yes`, in its place"
+        "--stack",
+        default=os.environ.get("PULUMI_STACK"),
+        required="PULUMI_STACK" not in os.environ,
+        help="the stack to recover (default: $PULUMI_STACK)",
+    )
+    parser.add_argument("--force", action="store_true", help="assume that a lock holder on another host is dead")
+    parser.add_argument(
+        "--restore",
+        default="",
+        metavar="TIME",
+        help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
     )
     options = parser.parse_args(arguments)
+    stack = PulumiStack(executable, options.stack)
     try:
-        done = recover(Stack(engine, options.stack), options.force, options.restore)
-    except RecoverError as error:
-        sys.stderr.write(f"{explained(str(error), options.stack) or error}\n")
+        actions = recover(stack, options.force, options.restore)
+    except PulumiError as error:
+        sys.stderr.write(f"{explain_error(str(error), stack.name) or error}\n")
         return 1
-    for line in done or ["nothing to recover"]:
+    for line in actions or ["nothing to recover"]:
         sys.stdout.write(f"{line}\n")
-    from talos_stacks.pulumi_cli.port_forwards import shut_after  # it works with the class above
+    from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports  # slow to import
 
-    if shut_after(engine, options.stack):
+    if close_leftover_ports(stack):
         return 1
-    sys.stdout.write(f"{options.stack} is ready for the next run\n")
+    sys.stdout.write(f"{stack.name} is ready for the next run\n")
     return 0

@@ -1,4 +1,4 @@
-"""Scripts that take the name of a program on PATH."""
+"""Write wrapper scripts that replace a program on PATH."""
 
 import os
 import shutil
@@ -11,18 +11,18 @@ from talos_stacks.project import find_project
 
 
 def script(path: Path, command: list[str], before: str = ":") -> None:
-    """Write a script that runs ``before`` in a shell, then becomes ``command`` with its own arguments added."""
+    """Write a shell script that runs ``before``, then executes ``command`` with the script's arguments appended."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    unfinished = path.with_name(f".{path.name}.{os.getpid()}")  # two runs at once may want the same one
-    unfinished.write_text(f'#!/bin/sh\n{before}\nexec {join(command)} "$@"\n')
-    unfinished.chmod(0o755)
-    unfinished.replace(path)
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")  # concurrent runs may write the same script
+    temporary.write_text(f'#!/bin/sh\n{before}\nexec {join(command)} "$@"\n')
+    temporary.chmod(0o755)
+    temporary.replace(path)
 
 
 def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
-    """Return variables with which the engine finds a language host: the real one, or a stand-in behind all others.
+    """Return an environment in which Pulumi finds a language host: the real one, or the fallback at the end of PATH.
 
-    They also exempt Pulumi's address from any proxy. gRPC for Python has no exception for loopback.
+    It also exempts Pulumi's address from any proxy, because gRPC for Python has no exception for loopback.
     """
     folder = find_project() / ".engine"
     language_host(folder)
@@ -35,7 +35,7 @@ def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def language_host(folder: Path) -> None:
-    """Put a stand-in for the language host into ``folder`` where there is no real one on PATH."""
+    """Write the fallback language host into ``folder``, unless a real one is on PATH."""
     if not shutil.which("pulumi-language-python"):
         script(
             folder / "pulumi-language-python", [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]

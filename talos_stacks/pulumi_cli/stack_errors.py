@@ -1,45 +1,56 @@
-"""What the engine says of a stack that it does not find, in words that say what to do."""
+"""Recognize Pulumi's errors about a stack, and turn them into messages with a fix.
+
+The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
+"""
 
 import re
 import shutil
-import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-ABOUT_A_STACK = ("preview", "up")
-"""Commands of the engine that would ask questions before they say that there is no stack."""
-NOWHERE = re.compile("PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
+from talos_stacks.pulumi_cli.stack import PulumiStack
+
+NOT_LOGGED_IN = re.compile("PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
 NO_STACK = re.compile("no stack (named|selected)", re.I)
-DAMAGED = re.compile("failed to load checkpoint|snapshot integrity", re.I)
+CORRUPT_STATE = re.compile("failed to load checkpoint|snapshot integrity", re.I)
+WRONG_PASSPHRASE = re.compile("incorrect passphrase", re.I)
+NO_PASSPHRASE = re.compile("passphrase must be set|passphrase.*not.*set", re.I)
+LOCKED = re.compile("currently locked by|another update is currently in progress", re.I)
+LOCK_ENTRY = re.compile(r"created by (?P<user>.+)@(?P<host>[^@]+) \(pid (?P<pid>\d+)\) at (?P<since>\S+)")
+"""One lock in Pulumi's error for a file or bucket backend."""
+LOCK_ENTRY_FORMAT = "created by {username}@{hostname} (pid {pid}) at {timestamp}"
+"""The text that ``LOCK_ENTRY`` matches, with the keys of a lock file as fields."""
+
+_PROMPTING_COMMANDS = ("preview", "up")
+"""Pulumi commands that prompt the user before they report a missing stack."""
 
 
 def called() -> str:
-    """Return what people type for pulumi here."""
+    """Return the command that the user must type to run Pulumi on this machine."""
     return "pulumi" if shutil.which("pulumi") else ".venv/bin/talos-stacks-pulumi"
 
 
-def obstacle(engine: Path, arguments: Sequence[str]) -> str:
-    """Return why a command finds no stack or must not run; empty where it may, or where the engine says it well."""
+def precheck_error(executable: Path, arguments: Sequence[str]) -> str:
+    """Return why a Pulumi command must not run or will not find its stack, or "" to let Pulumi run it."""
     if {"--logflow", "--logflow=true"} & {*arguments}:
-        return "with --logflow, provider plugins can log private keys in clear: leave it out; -v=9 alone shows none"
-    if len(arguments) != 3 or arguments[0] not in ABOUT_A_STACK or arguments[1] != "--stack":
+        return "--logflow lets provider plugins log private keys in plaintext; remove it. -v=9 alone logs no keys"
+    if len(arguments) != 3 or arguments[0] not in _PROMPTING_COMMANDS or arguments[1] != "--stack":
         return ""
-    stack = arguments[2]
-    command = [str(engine), "stack", "--show-name", "--non-interactive", "--stack", stack]
-    asked = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    return explained(asked.stderr, stack) if asked.returncode else ""
+    stack = PulumiStack(executable, arguments[2])
+    result = stack.run("stack", "--show-name")
+    return explain_error(result.stderr, stack.name) if result.returncode else ""
 
 
-def explained(said: str, stack: str) -> str:
-    """Return what an error of the engine means for a stack, empty where it is about something else."""
+def explain_error(output: str, stack: str) -> str:
+    """Return a message with a fix for a known Pulumi error, or "" for any other error."""
     pulumi = called()
-    if NOWHERE.search(said):
-        return f"pulumi is not logged in: log in to the backend of {stack} with `{pulumi} login`"
-    if NO_STACK.search(said):
+    if NOT_LOGGED_IN.search(output):
+        return f"pulumi is not logged in; log in to the backend of {stack} with `{pulumi} login`"
+    if NO_STACK.search(output):
         return (
-            f"the stack {stack} has no state here: create it with `{pulumi} stack init {stack}`, or log in to its"
-            f" backend with `{pulumi} login`. If it had one here, `make recover STACK={stack}` finds its copies"
+            f"stack {stack} does not exist in this backend; create it with `{pulumi} stack init {stack}`, or switch"
+            f" backends with `{pulumi} login`. If its state was lost, `make recover STACK={stack}` lists the backups"
         )
-    if DAMAGED.search(said):
-        return f"the state of {stack} cannot be read: `make recover STACK={stack}` finds its copies"
+    if CORRUPT_STATE.search(output):
+        return f"the state of {stack} cannot be read; `make recover STACK={stack}` lists its backups"
     return ""

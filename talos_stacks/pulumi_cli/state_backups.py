@@ -1,4 +1,4 @@
-"""Copies of a state that the engine keeps beside it: one after each run, and the one before its last write."""
+"""Find the backups that Pulumi keeps next to a state: one per update, and one from before the last write."""
 
 import gzip
 import json
@@ -12,85 +12,89 @@ from urllib.parse import parse_qsl, urlsplit
 import obstore
 from obstore.store import LocalStore, S3Store, from_url
 
+from talos_stacks.findings import plural
 from talos_stacks.project import PROJECT
 
 
 @dataclass(frozen=True)
-class Copy:
-    """One that can be read."""
+class StateBackup:
+    """A readable backup of a stack's state."""
 
     name: str
     written: datetime
     deployment: dict[str, Any] = field(repr=False)
-    """The state, secrets encrypted."""
+    """The state, with its secrets encrypted."""
 
     @property
     def resources(self) -> int:
-        """How many are on record in it."""
+        """The number of resources in the backup."""
         return len(self.deployment.get("resources") or ())
 
     def __str__(self) -> str:
-        """Return when it was written, as it can be asked for, and how much is in it."""
-        return f"{self.when}, with {self.resources} resources"
+        return f"{self.timestamp} with {plural(self.resources, 'resource')}"
 
     @property
-    def when(self) -> str:
-        """When it was written, in UTC."""
+    def timestamp(self) -> str:
+        """The time of the backup in UTC, in the format that ``--restore`` takes."""
         return f"{self.written:%Y-%m-%dT%H:%M:%S}Z"
 
 
-class NoAnswerError(Exception):
-    """The backend keeps no files, or does not show them."""
+class BackendUnreadableError(Exception):
+    """The backend does not store files, or does not allow listing them."""
 
 
-def newest(url: str, stack: str, count: int = 5) -> list[Copy]:
-    """Return the newest copies that can be read and have anything in them.
+def newest_backups(url: str, stack: str, count: int = 5) -> list[StateBackup]:
+    """Return the newest backups that are readable and not empty, newest first.
 
-    ``url`` is that of the backend, as ``pulumi whoami`` says it: a folder or a bucket. Raises NoAnswerError.
+    ``url`` is a file or bucket backend, as ``pulumi whoami`` prints it. Raises BackendUnreadableError.
     """
     try:
-        return list(islice((copy for copy in _readable(url, stack) if copy.resources), count))
+        return list(islice((backup for backup in _read_backups(url, stack) if backup.resources), count))
     except (obstore.exceptions.BaseError, OSError) as error:
-        said = " ".join(str(error).partition("Debug source")[0].split())
-        raise NoAnswerError(f"{url} does not show its files: {said}") from None
+        reason = " ".join(str(error).partition("Debug source")[0].split())
+        raise BackendUnreadableError(f"cannot list the files in {url}: {reason}") from None
 
 
-def _readable(url: str, stack: str) -> Iterator[Copy]:
-    store = _store(url)
-    places = (f".pulumi/backups/{PROJECT}/{stack}/", f".pulumi/stacks/{PROJECT}/")
-    found = [each for place in places for page in obstore.list(store, place) for each in page]
-    copies = [each for each in found if each["path"].startswith(places[0]) or _is_of_before(each["path"], stack)]
-    for each in sorted(copies, key=lambda each: each["last_modified"], reverse=True):
-        content = bytes(obstore.get(store, each["path"]).bytes())
+def _read_backups(url: str, stack: str) -> Iterator[StateBackup]:
+    store = _open_store(url)
+    prefixes = (f".pulumi/backups/{PROJECT}/{stack}/", f".pulumi/stacks/{PROJECT}/")
+    entries = [entry for prefix in prefixes for page in obstore.list(store, prefix) for entry in page]
+    backups = [
+        entry
+        for entry in entries
+        if entry["path"].startswith(prefixes[0]) or _is_previous_checkpoint(entry["path"], stack)
+    ]
+    for entry in sorted(backups, key=lambda entry: entry["last_modified"], reverse=True):
+        content = bytes(obstore.get(store, entry["path"]).bytes())
         try:
-            text = gzip.decompress(content) if ".gz" in each["path"] else content
+            text = gzip.decompress(content) if ".gz" in entry["path"] else content
             latest = json.loads(text)["checkpoint"]["latest"]
         except (OSError, EOFError, ValueError, LookupError, TypeError):
             continue
         if latest:
-            yield Copy(each["path"], each["last_modified"], latest)
+            yield StateBackup(entry["path"], entry["last_modified"], latest)
 
 
-def _is_of_before(path: str, stack: str) -> bool:
+def _is_previous_checkpoint(path: str, stack: str) -> bool:
     return path.rpartition("/")[2] in (f"{stack}.json.bak", f"{stack}.json.gz.bak")
 
 
-def _store(url: str) -> Any:
-    """Return the folder or bucket of a backend; a bucket takes its options as the engine does."""
+def _open_store(url: str) -> Any:
+    """Return the object store of a backend. An S3 URL takes the same query parameters as in Pulumi."""
     parts = urlsplit(url)
     if parts.scheme == "file":
         return LocalStore(parts.path)
     if parts.scheme != "s3":
         return from_url(parts._replace(query="").geturl())
-    said = dict(parse_qsl(parts.query))
-    plain = said.get("disableSSL") == "true" or said.get("disable_https") == "true"
-    endpoint = said.get("endpoint", "")
+    query = dict(parse_qsl(parts.query))
+    allow_http = query.get("disableSSL") == "true" or query.get("disable_https") == "true"
+    endpoint = query.get("endpoint", "")
     if endpoint and "://" not in endpoint:
-        endpoint = f"{'http' if plain else 'https'}://{endpoint}"
-    options: dict[str, Any] = {"endpoint": endpoint, "region": said.get("region", "")}
+        endpoint = f"{'http' if allow_http else 'https'}://{endpoint}"
+    options: dict[str, Any] = {"endpoint": endpoint, "region": query.get("region", "")}
     return S3Store(
         parts.netloc,
         prefix=parts.path.strip("/") or None,
-        client_options={"allow_http": plain},
+        client_options={"allow_http": allow_http},
         **{name: value for name, value in options.items() if value},
     )

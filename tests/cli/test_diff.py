@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli import running_configs as running
+from talos_stacks.cli import running_configs
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.running_configs import Answer
 from talos_stacks.clients.talos import Credentials
@@ -312,12 +312,12 @@ class TestMachines:
         path = tmp_path / "talosconfig"
         path.write_text(text)
         with pytest.raises(CliError, match="is not a talosconfig"):
-            running.talosconfig(path)
+            running_configs.talosconfig(path)
 
 
 def test_a_talosconfig_gives_credentials(tmp_path: Path) -> None:
     path = tmp_path / "talosconfig"
     path.write_text(talosconfig("lab", "the ca", KeyPair("the crt", "the key")))
-    assert running.talosconfig(path) == Credentials(b"the ca", b"the crt", b"the key")
+    assert running_configs.talosconfig(path) == Credentials(b"the ca", b"the crt", b"the key")
     with pytest.raises(CliError, match="No such file"):
-        running.talosconfig(tmp_path / "none")
+        running_configs.talosconfig(tmp_path / "none")

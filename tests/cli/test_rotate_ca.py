@@ -14,7 +14,7 @@ from talos_stacks.cli.main import main
 from talos_stacks.cli.running_configs import Answer
 from talos_stacks.cli.stackfile import read
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.rotation import generate as authorities
+from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.topology import Node
@@ -40,7 +40,7 @@ def state_of(bundle: Bundle, *, made: int, done: int) -> tuple[dict[str, Any], d
         "tokenFirst": bundle.bootstrap_token,
     }
     counts = {"talos": made, "kubernetes": 0, "token": 1}
-    kept = authorities.made({}, {**counts, **first})
+    kept = generate.made({}, {**counts, **first})
     found = exported(bundle, client_certificate(bundle.os))
     found["deployment"]["resources"] += [
         APPLIED,

@@ -10,11 +10,11 @@ from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
-from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 
 from talos_stacks.cli import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.rendered_configs import Prepared
+from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands

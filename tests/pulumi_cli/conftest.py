@@ -17,7 +17,7 @@ def engine() -> Path:
 
 @pytest.fixture
 def program(tmp_path: Path, engine: Path) -> Callable[[str], Callable[..., "subprocess.CompletedProcess[str]"]]:
-    """A Pulumi project whose program is the given text, on the stand-in for the language host."""
+    """Return a factory for a Pulumi project with the given program, which runs on the fallback language host."""
 
     def make(text: str) -> Callable[..., "subprocess.CompletedProcess[str]"]:
         folder = tmp_path / "program"

@@ -1,4 +1,4 @@
-"""Virtual environments as users have them."""
+"""Create virtual environments like those of users."""
 
 import site
 import venv

@@ -1,4 +1,4 @@
-"""Every command ends in one sentence or none, whoever ends it: never in a traceback."""
+"""Interrupts and I/O errors stop every command with at most one line, and no traceback."""
 
 import os
 import signal
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli import entrypoint as entry
+from talos_stacks.pulumi_cli import entrypoint
 from tests.checkout import ROOT
 
 COMMANDS = {
@@ -16,66 +16,64 @@ COMMANDS = {
     "engine": ["-m", "talos_stacks.pulumi_cli", "recover", "--help"],
     "lab": ["-m", "talos_stacks.simulator", "--help"],
 }
-SLOW = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "ruamel"}
-"""A module that each of them imports."""
+IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "ruamel"}
+"""For each command, a module that it imports at start-up."""
 
 
-def python(*arguments: str, prefix: str = "") -> "subprocess.CompletedProcess[str]":
+def run_python(*arguments: str, redirection: str = "") -> "subprocess.CompletedProcess[str]":
     """Run the interpreter from a shell, so that its streams can be closed."""
-    shell = f'set -o pipefail; "$0" "$@" {prefix}'
+    shell = f'set -o pipefail; "$0" "$@" {redirection}'
     command = ["bash", "-c", shell, sys.executable, *arguments]
     buffered = {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}
     return subprocess.run(command, cwd=ROOT, env=buffered, capture_output=True, text=True, timeout=60)
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_an_interrupt_while_modules_are_loaded_ends_it_quietly(
-    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    (tmp_path / f"{SLOW[name]}.py").write_text("import os, signal\nos.kill(os.getpid(), signal.SIGINT)\n")
+def test_interrupt_during_imports_exits_silently(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / f"{IMPORTED_MODULE[name]}.py").write_text("import os, signal\nos.kill(os.getpid(), signal.SIGINT)\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    command = ["env", "--default-signal=INT", sys.executable, *COMMANDS[name]]  # a shell's background ignores it
-    ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60)
-    assert (ended.returncode, ended.stdout, ended.stderr) == (-signal.SIGINT, "", "")
+    command = ["env", "--default-signal=INT", sys.executable, *COMMANDS[name]]  # background jobs ignore SIGINT
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60)
+    assert (result.returncode, result.stdout, result.stderr) == (-signal.SIGINT, "", "")
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_a_reader_that_goes_away_is_not_told_of_it(name: str) -> None:
-    ended = python(*COMMANDS[name], prefix="| true")
-    assert ended.stderr == ""
-    assert ended.returncode in (0, 1)  # it may have ended before its reader
+def test_broken_pipe_prints_no_error(name: str) -> None:
+    result = run_python(*COMMANDS[name], redirection="| true")
+    assert result.stderr == ""
+    assert result.returncode in (0, 1)  # the command may finish before the pipe closes
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_a_closed_output_is_said_before_anything_is_done(name: str) -> None:
-    ended = python(*COMMANDS[name], prefix=">&-")
-    assert (ended.returncode, ended.stderr) == (1, "standard output is closed: nothing was done\n")
+def test_closed_stdout_is_reported_before_any_work(name: str) -> None:
+    result = run_python(*COMMANDS[name], redirection=">&-")
+    assert (result.returncode, result.stderr) == (1, "standard output is closed; nothing was done\n")
 
 
-@pytest.mark.skipif(not Path("/dev/full").exists(), reason="no device that is always full")
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="there is no /dev/full")
 @pytest.mark.parametrize("name", COMMANDS)
-def test_an_output_that_is_full_is_said(name: str) -> None:
-    ended = python(*COMMANDS[name], prefix="> /dev/full")
-    assert ended.returncode == 1
-    assert ended.stderr.removeprefix("error: ") == "No space left on device\n"
+def test_full_output_device_is_reported(name: str) -> None:
+    result = run_python(*COMMANDS[name], redirection="> /dev/full")
+    assert result.returncode == 1
+    assert result.stderr.removeprefix("error: ") == "No space left on device\n"
 
 
-def test_it_does_without_a_place_for_errors() -> None:
-    ended = python(*COMMANDS["talos-stacks"], prefix="2>&-")
-    assert ended.returncode == 0 and ended.stdout
+def test_command_works_with_closed_stderr() -> None:
+    result = run_python(*COMMANDS["talos-stacks"], redirection="2>&-")
+    assert result.returncode == 0 and result.stdout
 
 
-def test_an_interrupt_at_work_ends_with_the_code_of_shells() -> None:
+def test_interrupt_during_command_exits_with_130() -> None:
     def interrupted() -> int:
         raise KeyboardInterrupt
 
-    assert entry.run(lambda: interrupted) == 130
+    assert entrypoint.run(lambda: interrupted) == 130
 
 
-def test_an_error_of_the_system_is_one_sentence(capsys: pytest.CaptureFixture[str]) -> None:
+def test_os_error_is_reported_in_one_line(capsys: pytest.CaptureFixture[str]) -> None:
     def failing() -> int:
         Path("/proc/self/nothing").read_text()
         return 0
 
-    assert entry.run(lambda: failing) == 1
+    assert entrypoint.run(lambda: failing) == 1
     assert capsys.readouterr().err == "/proc/self/nothing: No such file or directory\n"

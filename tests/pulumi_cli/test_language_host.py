@@ -1,4 +1,4 @@
-"""The stand-in for the language host, under the real engine."""
+"""The fallback language host, run by the real Pulumi CLI."""
 
 import os
 import shlex
@@ -46,7 +46,7 @@ def ok(result: "subprocess.CompletedProcess[str]") -> str:
     return result.stdout
 
 
-def test_a_stack_lives_through_preview_up_refresh_and_destroy(program: Program, tmp_path: Path) -> None:
+def test_preview_up_refresh_and_destroy_work(program: Program, tmp_path: Path) -> None:
     pulumi = program(COMPONENTS)
     home = tmp_path / "program"
     (home / "helper.py").write_text("runs = 0\n")
@@ -54,7 +54,7 @@ def test_a_stack_lives_through_preview_up_refresh_and_destroy(program: Program, 
     created = ok(pulumi("up", "--yes"))
     assert "hook saw stash" in created
     assert "transform saw second" in created
-    assert ok(pulumi("stack", "output", "runs")).strip() == "1", "a run sees modules of the run before"
+    assert ok(pulumi("stack", "output", "runs")).strip() == "1", "modules must not survive from the previous run"
     assert ok(pulumi("stack", "output", "root")).strip() == str(home)
     assert "s3cret-token" not in ok(pulumi("stack", "output"))
     assert "3 unchanged" in ok(pulumi("up", "--yes"))
@@ -64,7 +64,7 @@ def test_a_stack_lives_through_preview_up_refresh_and_destroy(program: Program, 
     assert "3 deleted" in ok(pulumi("destroy", "--yes"))
 
 
-def test_a_run_error_is_told_without_a_traceback(program: Program) -> None:
+def test_run_error_is_reported_without_traceback(program: Program) -> None:
     result = program("import pulumi\nraise pulumi.RunError('nodes[2].address: already taken')\n")("preview")
     assert result.returncode != 0
     assert "error: nodes[2].address: already taken" in result.stdout
@@ -73,7 +73,7 @@ def test_a_run_error_is_told_without_a_traceback(program: Program) -> None:
     assert result.stdout.count("already taken") <= 2, "once in the progress, once in the diagnostics"
 
 
-def test_any_other_error_comes_with_the_programs_own_frames(program: Program) -> None:
+def test_other_exceptions_show_only_the_programs_frames(program: Program) -> None:
     result = program("def broken():\n    return 1 / 0\nbroken()\n")("preview")
     assert result.returncode != 0
     assert "Program failed with an unhandled exception" in result.stdout
@@ -88,7 +88,7 @@ def test_an_error_inside_an_output_fails_the_run(program: Program) -> None:
     assert "error: too late" in result.stdout
 
 
-def test_a_program_that_leaves_is_an_error_and_not_a_hang(program: Program) -> None:
+def test_sys_exit_in_program_fails_instead_of_hanging(program: Program) -> None:
     result = program("import sys\nsys.exit(3)\n")("preview")
     assert result.returncode != 0
     assert "program exited with non-zero exit code: 3" in result.stdout
@@ -133,7 +133,7 @@ def test_config_above_the_limit_of_a_variable_is_rejected(program, tmp_path):
     assert result.returncode != 0 and "move large values into patches/" in result.stdout
 
 
-def test_an_engine_outside_of_what_the_project_asks_for_refuses(program: Program, tmp_path: Path) -> None:
+def test_required_pulumi_version_is_enforced(program: Program, tmp_path: Path) -> None:
     pulumi = program("import pulumi\n")
     with (tmp_path / "program/Pulumi.yaml").open("a") as project:
         project.write("requiredPulumiVersion: '>=99.0.0'\n")
@@ -145,41 +145,41 @@ def test_an_engine_outside_of_what_the_project_asks_for_refuses(program: Program
 
 @pytest.fixture
 def address() -> Iterator[str]:
-    """Where an engine would listen."""
+    """A listening address that stands in for Pulumi's."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         yield f"127.0.0.1:{server.getsockname()[1]}"
 
 
-def host(address: str) -> list[str]:
+def host_command(address: str) -> list[str]:
     return [sys.executable, "-P", str(ROOT / "talos_stacks/pulumi_cli/language_host.py"), address]
 
 
-def test_it_ends_quietly_on_an_interrupt(address: str) -> None:
-    started = subprocess.Popen(host(address), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-    assert started.stdout
-    assert started.stdout.readline().strip().isdigit()
-    started.send_signal(signal.SIGINT)
-    out, err = started.communicate(timeout=60)
-    assert (started.returncode, out, err) == (0, "", "")
+def test_host_exits_silently_on_interrupt(address: str) -> None:
+    process = subprocess.Popen(host_command(address), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    assert process.stdout
+    assert process.stdout.readline().strip().isdigit()
+    process.send_signal(signal.SIGINT)
+    out, err = process.communicate(timeout=60)
+    assert (process.returncode, out, err) == (0, "", "")
 
 
-def test_it_ends_with_the_engine_that_started_it(address: str) -> None:
-    command = f"{shlex.join(host(address))} & echo $!; wait"
+def test_host_exits_when_its_parent_dies(address: str) -> None:
+    command = f"{shlex.join(host_command(address))} & echo $!; wait"
     parent = subprocess.Popen(["sh", "-c", command], stdout=subprocess.PIPE, text=True)
     assert parent.stdout
     pid = int(parent.stdout.readline())
     assert parent.stdout.readline().strip().isdigit()
-    assert alive(pid)
+    assert is_alive(pid)
     parent.kill()
     parent.wait()
-    eventually(lambda: not alive(pid), what="the host to end")
+    eventually(lambda: not is_alive(pid), what="the host to end")
 
 
-def test_it_ends_when_the_engine_is_gone_before_it_has_begun() -> None:
-    assert subprocess.run(host("127.0.0.1:1"), capture_output=True, timeout=60).returncode == 0
+def test_host_exits_if_pulumi_is_already_gone() -> None:
+    assert subprocess.run(host_command("127.0.0.1:1"), capture_output=True, timeout=60).returncode == 0
 
 
-def alive(pid: int) -> bool:
+def is_alive(pid: int) -> bool:
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except FileNotFoundError:

@@ -1,10 +1,12 @@
-"""Locks between processes."""
+"""File locks between processes."""
 
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+import pytest
 
 from talos_stacks.pulumi_cli.locks import hold
 from tests.checkout import ROOT
@@ -13,7 +15,7 @@ from tests.waiting import eventually
 HOLD = """
 import sys
 from pathlib import Path
-from engine.locks import hold
+from talos_stacks.pulumi_cli.locks import hold
 with hold(Path(sys.argv[1])):
     print("held", flush=True)
     sys.stdin.readline()
@@ -22,7 +24,7 @@ with hold(Path(sys.argv[1])):
 
 @contextmanager
 def holder(path: Path) -> Iterator["subprocess.Popen[str]"]:
-    """Another process that holds the lock until it reads a line."""
+    """Start a process that holds the lock until it reads a line."""
     command = [sys.executable, "-c", HOLD, str(path)]
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout and process.stdout.readline() == "held\n"
@@ -38,30 +40,30 @@ def release(process: "subprocess.Popen[str]") -> None:
     process.stdin.flush()
 
 
-def test_a_second_one_says_that_it_waits_and_gets_its_turn(tmp_path: Path) -> None:
+def test_second_process_reports_waiting_then_acquires(tmp_path: Path) -> None:
     path = tmp_path / "folder" / "lock"
     with holder(path) as first, hold(path, lambda: release(first)):
         assert first.wait(timeout=60) == 0
-        assert path.exists(), "the lock file that is held is the one that others find"
+        assert path.exists(), "the held lock file must be the one that other processes find"
     assert not path.exists()
 
 
-def test_a_killed_holder_releases_by_itself(tmp_path: Path) -> None:
+def test_lock_of_killed_process_is_released(tmp_path: Path) -> None:
     path = tmp_path / "lock"
     with holder(path) as killed:
         killed.kill()
         eventually(lambda: killed.poll() is not None, what="the holder to end")
     assert path.exists()
-    with hold(path, lambda: refuse("nobody holds it")):
+    with hold(path, lambda: pytest.fail("the lock should be free")):
         pass
     assert not path.exists()
 
 
-def test_many_in_turn_never_overlap(tmp_path: Path) -> None:
+def test_competing_processes_never_overlap_or_leave_files(tmp_path: Path) -> None:
     text = """
 import os, sys
 from pathlib import Path
-from engine.locks import hold
+from talos_stacks.pulumi_cli.locks import hold
 for _ in range(50):
     with hold(Path(sys.argv[1])):
         os.close(os.open(sys.argv[2], os.O_CREAT | os.O_EXCL))
@@ -71,7 +73,3 @@ for _ in range(50):
     runs = [subprocess.Popen(command, cwd=ROOT) for _ in range(4)]
     assert [run.wait(timeout=60) for run in runs] == [0, 0, 0, 0]
     assert list(tmp_path.iterdir()) == []
-
-
-def refuse(why: str) -> None:
-    raise AssertionError(why)

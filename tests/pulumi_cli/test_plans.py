@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.pulumi_cli.migrations import migrate
 from talos_stacks.pulumi_cli.plans import pulumi_arguments
-from talos_stacks.pulumi_cli.recover import RecoverError, Stack
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
 
 PLAN, APPLY = ([command, "--stack", "prod", "plan.json"] for command in ("plan", "apply"))
@@ -29,14 +29,14 @@ def pulumi(tmp_path, monkeypatch):
     return script
 
 
-def test_without_a_migration_the_plan_is_pulumis(pulumi, tmp_path):
+def test_without_migration_pulumi_saves_the_plan(pulumi, tmp_path):
     pulumi_arguments(pulumi, PLAN)
     (tmp_path / "check").write_text("error: no state migration is due\n")
     assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", "plan.json", *COMMON]
     assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", "--plan", "plan.json", *COMMON]
 
 
-def test_with_a_migration_the_same_steps_are_applied_without_pulumis_plan(pulumi):
+def test_with_migration_apply_runs_without_pulumi_plan(pulumi):
     assert pulumi_arguments(pulumi, PLAN) == ["preview", *COMMON]
     assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", *COMMON]
 
@@ -53,11 +53,11 @@ def test_with_a_migration_the_same_steps_are_applied_without_pulumis_plan(pulumi
 def test_change_after_the_plan_is_rejected(pulumi, tmp_path, file, text, reason):
     pulumi_arguments(pulumi, PLAN)
     (tmp_path / file).write_text(text)
-    with pytest.raises(RecoverError, match=f"nothing was applied. Run plan again\n  {reason}$"):
+    with pytest.raises(PulumiError, match=f"nothing was applied. Run plan again\n  {reason}$"):
         pulumi_arguments(pulumi, APPLY)
 
 
 def test_migration_that_pulumi_rejects_is_an_error(pulumi, tmp_path):
     (tmp_path / "check").write_text("error: the snapshot has 1 pending operation(s)\n")
-    with pytest.raises(RecoverError, match="pending operation"):
-        migrate(Stack(pulumi, "prod"))
+    with pytest.raises(PulumiError, match="pending operation"):
+        migrate(PulumiStack(pulumi, "prod"))

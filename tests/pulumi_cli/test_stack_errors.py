@@ -1,10 +1,10 @@
-"""What is said where the engine finds no stack, with an engine that is a script."""
+"""Messages for a stack that Pulumi cannot find, tested with a fake pulumi script."""
 
 from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli import stack_errors as messages
+from talos_stacks.pulumi_cli import stack_errors
 
 NOT_LOGGED_IN = "error: PULUMI_ACCESS_TOKEN must be set for login during non-interactive CLI sessions"
 NO_STACK = "error: no stack named 'mine' found"
@@ -12,7 +12,7 @@ NO_STACK = "error: no stack named 'mine' found"
 
 @pytest.fixture
 def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An engine that fails with what is written in a file beside it."""
+    """A fake pulumi that records its arguments and fails with the text in the file ``fails``."""
     script = tmp_path / "pulumi"
     script.write_text(f'#!/bin/sh\necho "$@" > {tmp_path}/arguments\n! cat {tmp_path}/fails >&2\n')
     script.chmod(0o755)
@@ -22,38 +22,42 @@ def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.mark.parametrize("command", ["preview", "up"])
 @pytest.mark.parametrize(
-    ("said", "reason"),
+    ("stderr", "reason"),
     [
-        (NOT_LOGGED_IN, "pulumi is not logged in: log in to the backend of mine with `pulumi login`"),
+        (NOT_LOGGED_IN, "pulumi is not logged in; log in to the backend of mine with `pulumi login`"),
         (
             NO_STACK,
-            "the stack mine has no state here: create it with `pulumi stack init mine`, or log in to its backend"
-            " with `pulumi login`. If it had one here, `make recover STACK=mine` finds its copies",
+            "stack mine does not exist in this backend; create it with `pulumi stack init mine`, or switch backends"
+            " with `pulumi login`. If its state was lost, `make recover STACK=mine` lists the backups",
         ),
         (
             "error: failed to load checkpoint: unexpected end of JSON input",
-            "the state of mine cannot be read: `make recover STACK=mine` finds its copies",
+            "the state of mine cannot be read; `make recover STACK=mine` lists its backups",
         ),
         ("error: the backend is on fire", ""),
     ],
 )
-def test_a_stack_that_is_not_found_is_said_with_what_to_do(engine: Path, command: str, said: str, reason: str) -> None:
-    (engine.parent / "fails").write_text(said)
-    assert messages.obstacle(engine, [command, "--stack", "mine"]) == reason
-    assert (engine.parent / "arguments").read_text() == "stack --show-name --non-interactive --stack mine\n"
+def test_missing_stack_is_reported_with_a_fix(engine: Path, command: str, stderr: str, reason: str) -> None:
+    (engine.parent / "fails").write_text(stderr)
+    assert stack_errors.precheck_error(engine, [command, "--stack", "mine"]) == reason
+    assert (
+        engine.parent / "arguments"
+    ).read_text() == "stack --show-name --stack mine --non-interactive --color never\n"
 
 
-def test_other_commands_are_the_engines_own_business(engine: Path) -> None:
+def test_other_commands_are_not_prechecked(engine: Path) -> None:
     for arguments in (["stack", "ls"], ["preview"], ["preview", "--stack"], ["up", "--stack", "mine", "--yes"]):
-        assert messages.obstacle(engine, arguments) == ""
+        assert stack_errors.precheck_error(engine, arguments) == ""
     assert not (engine.parent / "arguments").exists()
 
 
-def test_an_engine_that_is_not_on_path_is_called_as_the_makefile_does(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hint_names_the_wrapper_if_pulumi_is_not_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    assert messages.explained(NOT_LOGGED_IN, "mine").endswith("with `.venv/bin/talos-stacks-pulumi login`")
+    assert stack_errors.explain_error(NOT_LOGGED_IN, "mine").endswith("with `.venv/bin/talos-stacks-pulumi login`")
 
 
-def test_plugins_are_not_told_to_log_what_they_are_given(tmp_path: Path) -> None:
-    assert "private keys in clear" in messages.obstacle(tmp_path / "pulumi", ["refresh", "-v=9", "--logflow"])
-    assert messages.obstacle(tmp_path / "pulumi", ["refresh", "-v=9"]) == ""
+def test_logflow_is_rejected_because_it_logs_keys(tmp_path: Path) -> None:
+    assert "private keys in plaintext" in stack_errors.precheck_error(
+        tmp_path / "pulumi", ["refresh", "-v=9", "--logflow"]
+    )
+    assert stack_errors.precheck_error(tmp_path / "pulumi", ["refresh", "-v=9"]) == ""

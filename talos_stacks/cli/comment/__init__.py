@@ -1,4 +1,4 @@
-"""`talos-stacks comment`: what a pipeline has to say, once, on the merge request or in an issue."""
+"""`talos-stacks comment`: post or update a merge request comment or an issue from a CI pipeline."""
 
 import argparse
 import os
@@ -11,11 +11,14 @@ from talos_stacks.cli.options import Parsers, command
 from talos_stacks.cli.terminal import tell
 from talos_stacks.cli.texts import text_in
 
-_ABOUT = """Writes a text as a comment on the merge request that this pipeline runs for. A comment that begins with the
-same line is replaced, so that there is one for each stack. With --issue it becomes the text of the open issue of that
-title, which is made where there is none; an empty text closes it.
+_ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
+existing comment with the same first line is updated instead, so each stack has one comment.
 
-GitHub Actions: GITHUB_TOKEN may write pull requests, or issues. GitLab CI: GITLAB_TOKEN has the scope api."""
+With --issue, the text becomes the body of the open issue with that title, which is created if needed.
+An empty text closes the issue.
+
+On GitHub Actions, GITHUB_TOKEN needs write access to pull requests or issues. On GitLab CI,
+GITLAB_TOKEN needs the api scope."""
 _EPILOG = """examples:
   talos-stacks preview --stack prod --output markdown | talos-stacks comment -
   talos-stacks comment drift.md --issue "Drift of prod"
@@ -23,26 +26,28 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Add the command."""
-    parser = command(parsers, "comment", run, summary="write to a merge request", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("file", metavar="FILE", help="the text, or - for standard input")
-    parser.add_argument("--issue", metavar="TITLE", help="an issue instead of the merge request")
+    """Register the command."""
+    parser = command(
+        parsers, "comment", run, summary="post a comment on a merge request from CI", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("file", metavar="FILE", help="the file with the text, or - for standard input")
+    parser.add_argument("--issue", metavar="TITLE", help="write to the issue with this title instead")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Write it, or replace what an earlier pipeline wrote."""
+    """Post the text, or update what an earlier pipeline posted."""
     text = sys.stdin.read() if options.file == "-" else text_in(Path(options.file))
     try:
         with host_of(os.environ) as host:
-            tell(_written(host, text, options.issue))
+            tell(_post(host, text, options.issue))
     except HostError as error:
         raise CliError(str(error)) from None
     return 0
 
 
-def _written(host: Host, text: str, issue: str | None) -> str:
+def _post(host: Host, text: str, issue: str | None) -> str:
     if issue:
         return host.issue(issue, text)
     if not text.strip():
-        raise CliError("there is nothing to write: the text is empty")
+        raise CliError("nothing to post: the text is empty")
     return host.comment(text)

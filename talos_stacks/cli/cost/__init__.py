@@ -1,4 +1,4 @@
-"""`talos-stacks cost`: what a stack makes, with the list prices of its platform."""
+"""`talos-stacks cost`: estimate a stack's monthly cost from its platform's list prices."""
 
 import argparse
 from collections.abc import Iterator
@@ -15,69 +15,70 @@ from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.table import table
 from talos_stacks.cli.terminal import say, say_json
 
-_ABOUT = """Lists what `up` makes and a platform wants money for every month, with the list prices that
-talos_stacks/cli/cost/prices/ has, a dated table for each place. A price that is not there is said to be unknown.
+_ABOUT = """List the billable resources that `up` creates, with their monthly list prices. The prices come from
+dated tables that ship with talos-stacks; so far these cover Scaleway Instances in fr-par-1. A price
+that is not in a table is shown as unknown (null in JSON), and the total names it.
 
-Not in any sum: tax, what is paid by use, such as traffic and object storage, and what the stack file names by its id,
-which was there before."""
+The total excludes tax, usage-based charges such as traffic and object storage, and existing resources
+that the stack file references by id."""
 _EPILOG = """examples:
   talos-stacks cost --stack staging
   talos-stacks cost --stack staging --output json"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "cost", run, summary="what a stack costs a month", about=_ABOUT, epilog=_EPILOG)
+    """Register the command."""
+    parser = command(parsers, "cost", run, summary="estimate a stack's monthly cost", about=_ABOUT, epilog=_EPILOG)
     stack_option(parser)
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print a bill for each stack."""
-    bills = {stack.name: _bill(stack) for stack in selected(options, clusters=False)}
+    bills = {stack.name: _build_bill(stack) for stack in selected(options, clusters=False)}
     if options.output == "json":
-        say_json([_plain(name, bill) for name, bill in bills.items()])
+        say_json([_to_json(name, bill) for name, bill in bills.items()])
     else:
-        say("\n\n".join("\n".join(_lines(name, bill)) for name, bill in bills.items()))
+        say("\n\n".join("\n".join(_format_bill(name, bill)) for name, bill in bills.items()))
     return 0
 
 
-def _bill(stack: StackFile) -> Bill:
+def _build_bill(stack: StackFile) -> Bill:
     foundation = foundation_of(stack)
-    below = tuple(scaleway.below(foundation)) if foundation else ()
+    foundation_parts = tuple(scaleway.below(foundation)) if foundation else ()
     if foundation and not stack.has_cluster:
-        return Bill("scaleway", foundation.zone, below, PriceList.of("scaleway", foundation.zone))
+        return Bill("scaleway", foundation.zone, foundation_parts, PriceList.of("scaleway", foundation.zone))
     topology = topology_of(stack)
     kind = topology.platform.kind
     if kind not in PLATFORMS:
         return Bill(kind, "", (), None)
     place = PLATFORMS[kind].place(topology)
-    return Bill(kind, place, (*below, *PLATFORMS[kind].parts(topology)), PriceList.of(kind, place))
+    return Bill(kind, place, (*foundation_parts, *PLATFORMS[kind].parts(topology)), PriceList.of(kind, place))
 
 
-def _lines(name: str, bill: Bill) -> Iterator[str]:
+def _format_bill(name: str, bill: Bill) -> Iterator[str]:
     prices, where = bill.prices, f"{bill.platform} {bill.place}".strip()
     if prices:
-        yield f"{name}: list prices of {where} on {prices.date}, in {prices.currency} a month"
+        yield f"{name}: list prices of {where} on {prices.date}, in {prices.currency} per month"
     else:
         yield f"{name}: no list prices of {where} are known"
     yield from table([_row(part, bill.price(part)) for part in bill.parts])
     if bill.parts:
-        left_out = f", and without what is unknown: {', '.join(bill.unknown)}" if bill.unknown else ""
-        yield f"total: {_told(bill.total)}, without tax and what is paid by use{left_out}"
+        unknown = f", and items with unknown prices: {', '.join(bill.unknown)}" if bill.unknown else ""
+        yield f"total: {_format_price(bill.total)}, excluding tax and usage-based charges{unknown}"
 
 
 def _row(part: Part, price: Decimal | None) -> dict[str, str]:
     product = f"{part.gigabytes} GB {part.product}" if part.gigabytes else part.product
-    return {"part": part.name, "product": product, "monthly": _told(price)}
+    return {"part": part.name, "product": product, "monthly": _format_price(price)}
 
 
-def _told(price: Decimal | None) -> str:
+def _format_price(price: Decimal | None) -> str:
     return "unknown" if price is None else str(price)
 
 
-def _plain(name: str, bill: Bill) -> dict[str, Any]:
-    """A bill for programs; what is unknown is null."""
+def _to_json(name: str, bill: Bill) -> dict[str, Any]:
+    """Return a bill as JSON data. Unknown values are null."""
     prices = bill.prices
     return {
         "stack": name,

@@ -1,4 +1,4 @@
-"""Parts, their prices, and a sum that knows what is not in it."""
+"""Billable items, price lists and totals. An unknown price is never counted as zero."""
 
 import datetime
 import tomllib
@@ -7,23 +7,23 @@ from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
 
-_LISTS = Path(__file__).with_name("prices")
+_PRICES_FOLDER = Path(__file__).with_name("prices")
 
 
 @dataclass(frozen=True)
 class Part:
-    """Something that is made, and costs money for as long as it is there."""
+    """A resource that is billed for as long as it exists."""
 
     name: str
     product: str
-    """What the price list calls it."""
+    """The product's name in the price list."""
     gigabytes: int | None = None
-    """Its size, where the price is for one GB."""
+    """The size, for products that are priced per GB."""
 
 
 @dataclass(frozen=True)
 class PriceList:
-    """What products cost a month in one place, without tax. What is not in it is unknown, not free."""
+    """The monthly prices in one location, without tax. A missing product is unknown, not free."""
 
     date: datetime.date
     currency: str
@@ -31,14 +31,14 @@ class PriceList:
 
     @classmethod
     def of(cls, platform: str, place: str) -> "PriceList | None":
-        """Read the table of a place; None where there is none."""
-        file = _LISTS / f"{platform}-{place}.toml"
+        """Read a location's price list, or return None if there is none."""
+        file = _PRICES_FOLDER / f"{platform}-{place}.toml"
         return cls(**tomllib.loads(file.read_text(encoding="utf-8"), parse_float=Decimal)) if file.exists() else None
 
 
 @dataclass(frozen=True)
 class Bill:
-    """What the parts of a stack cost. ``place`` is where on the platform they are."""
+    """The billable items of a stack. ``place`` is their location on the platform, such as a zone."""
 
     platform: str
     place: str
@@ -46,7 +46,7 @@ class Bill:
     prices: PriceList | None
 
     def price(self, part: Part) -> Decimal | None:
-        """Return what a part costs a month; None where that is unknown."""
+        """Return an item's monthly price, or None if it is unknown."""
         price = self.prices.monthly.get(part.product) if self.prices else None
         return None if price is None else price * (part.gigabytes or 1)
 
@@ -57,6 +57,6 @@ class Bill:
 
     @property
     def total(self) -> Decimal | None:
-        """The sum of the prices that are known; None where none is."""
+        """The sum of the known prices, or None if no price is known."""
         known = [price for part in self.parts if (price := self.price(part)) is not None]
         return sum(known, Decimal()) if known else None

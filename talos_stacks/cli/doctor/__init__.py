@@ -1,9 +1,9 @@
-"""`talos-stacks doctor`: what will not work, before the first `up`."""
+"""`talos-stacks doctor`: check tools, backend and connectivity before the first `up`."""
 
 import argparse
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict
+from itertools import chain
 
 from talos_stacks.cli.doctor.backend import backend
 from talos_stacks.cli.doctor.machine import engine, environment, language_host, plugins, tools
@@ -15,48 +15,58 @@ from talos_stacks.cli.rendered_configs import prepare
 from talos_stacks.cli.stackfile import read
 from talos_stacks.cli.terminal import paint, say, say_json
 
-LOOKS = (engine, language_host, environment, plugins, tools, backend, proxy, clock, machines)
-"""Functions of what to look at. Each yields what it sees, all work at the same time."""
-_ABOUT = """Looks at what a run needs besides the stack file: the engine and its plugins, the backend of the state,
-secrets, the clock, and machines that have to be there. It changes nothing. `check` looks at the stack file itself."""
+_CHECKS = (engine, language_host, environment, plugins, tools, backend, proxy, clock, machines)
+"""Functions that yield diagnoses. They run concurrently, and are reported in this order."""
+_ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
+virtual environment, the state backend, secrets, proxy variables, the Image Factory, the clock, and
+connectivity to bare-metal nodes. Nothing is changed. Use `check` to validate the stack file itself.
+
+Lines with ✗ block an update. Lines with ! are notices."""
 _EPILOG = """examples:
   talos-stacks doctor
   talos-stacks doctor --stack prod
 
 exit codes:
-  0  a run can begin
-  1  an error in the stack file, which stderr explains
-  2  something will not work: the lines with ✗ say what to do"""
+  0  ready for an update
+  1  the stack file is invalid; see stderr
+  2  a check failed; the lines with ✗ include the fix"""
 _MARKS = {"good": ("✓", "green"), "notice": ("!", "yellow"), "bad": ("✗", "red")}
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "doctor", run, summary="what a run would lack", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "only what all stacks need")
+    """Register the command."""
+    parser = command(
+        parsers, "doctor", run, summary="check tools, backend and connectivity", about=_ABOUT, epilog=_EPILOG
+    )
+    stack_option(parser, "run only the checks that need no stack")
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Look at everything at once, and say it in the order of the table."""
+    """Run all checks concurrently and print their results."""
     folder = project(options)
     stack = read(options.stack, folder) if options.stack else None
     topology = prepare(stack).plan.topology if stack and stack.has_cluster else None
     subject = Subject(folder, stack, topology)
-    with ThreadPoolExecutor(len(LOOKS)) as at_once:
-        seen = [each for found in at_once.map(lambda look: tuple(look(subject)), LOOKS) for each in found]
+    with ThreadPoolExecutor(len(_CHECKS)) as executor:
+        results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
     if options.output == "json":
-        say_json([asdict(each) for each in seen])
+        say_json(
+            [
+                {"what": result.what, "state": result.state, "says": result.says, "cure": result.cure}
+                for result in results
+            ]
+        )
     else:
-        for line in _lines(seen):
+        for line in _format_results(results):
             say(line)
-    return 2 if any(each.state == "bad" for each in seen) else 0
+    return 2 if any(result.state == "bad" for result in results) else 0
 
 
-def _lines(seen: Sequence[Seen]) -> Iterator[str]:
-    widest = max(len(each.what) for each in seen)
-    for each in seen:
-        mark, colour = _MARKS[each.state]
-        yield f"{paint(mark, colour)} {each.what.ljust(widest)}  {each.says}"
-        if each.cure:
-            yield f"  {' ' * widest}  {each.cure}"
+def _format_results(results: Sequence[Seen]) -> Iterator[str]:
+    width = max(len(result.what) for result in results)
+    for result in results:
+        mark, color = _MARKS[result.state]
+        yield f"{paint(mark, color)} {result.what.ljust(width)}  {result.says}"
+        if result.cure:
+            yield f"  {' ' * width}  {result.cure}"

@@ -1,4 +1,4 @@
-"""What has to answer: the Image Factory, whose clock is compared with this one, and machines that are there already."""
+"""Check connectivity to the Image Factory and to bare-metal nodes, and the local clock."""
 
 import socket
 import time
@@ -9,59 +9,61 @@ from email.utils import parsedate_to_datetime
 from urllib.error import HTTPError
 
 from talos_stacks.cli.doctor.results import Seen, Subject
+from talos_stacks.findings import join_names
 from talos_stacks.topology import IMAGE_FACTORY, Node
 from talos_stacks.topology.port_forwards import TALOS_PORT
 
-_WITHIN = 5.0  # seconds
-_OFF = 60.0
-"""Seconds. Buckets refuse requests of a clock that is minutes off, and a certificate may not be valid yet."""
+_TIMEOUT_SECONDS = 5.0
+_MAX_SKEW_SECONDS = 60.0
+"""With a clock that is minutes off, object stores reject requests and new certificates may not be valid yet."""
 
 
 def clock(subject: Subject) -> Iterator[Seen]:
-    """Ask the Image Factory, which every run asks, and compare clocks with it."""
+    """Check that the Image Factory is reachable, as every update needs it, and compare the clock with its Date."""
     url = str(subject.topology.image_factory) if subject.topology else IMAGE_FACTORY
-    request = urllib.request.Request(url, method="HEAD")  # noqa: S310 - an https URL of the stack file
+    request = urllib.request.Request(url, method="HEAD")  # noqa: S310 - an HTTPS URL from the stack file
     try:
-        with urllib.request.urlopen(request, timeout=_WITHIN) as answer:  # noqa: S310
-            date = answer.headers["Date"]
+        with urllib.request.urlopen(request, timeout=_TIMEOUT_SECONDS) as response:  # noqa: S310
+            date = response.headers["Date"]
     except HTTPError as error:
         date = error.headers["Date"]
     except OSError as error:
-        says = f"{url} does not answer: {getattr(error, 'reason', None) or error}"
-        yield Seen("image factory", "bad", says, "let this machine reach it, or name another in imageFactory")
+        message = f"cannot reach {url}: {getattr(error, 'reason', None) or error}"
+        yield Seen("image factory", "bad", message, "allow this machine to reach it, or set another in imageFactory")
         return
     yield Seen("image factory", "good", url)
     if not date:
         return
-    off = time.time() - parsedate_to_datetime(date).timestamp()
-    if abs(off) > _OFF:
-        says = f"is {abs(off):.0f} s {'ahead' if off > 0 else 'behind'}, by the clock of {url}"
-        yield Seen("clock", "bad", says, "set it: certificates and signed requests depend on it")
+    skew = time.time() - parsedate_to_datetime(date).timestamp()
+    if abs(skew) > _MAX_SKEW_SECONDS:
+        message = f"is {abs(skew):.0f} s {'ahead of' if skew > 0 else 'behind'} the clock of {url}"
+        yield Seen("clock", "bad", message, "set the clock; certificates and signed requests depend on it")
     else:
-        yield Seen("clock", "good", "right to the minute")
+        yield Seen("clock", "good", "accurate to within a minute")
 
 
 def machines(subject: Subject) -> Iterator[Seen]:
-    """Ask machines that no platform makes whether Talos listens."""
+    """Check that bare-metal nodes accept connections on the Talos API port."""
     topology = subject.topology
     if topology is None or topology.platform.kind != "bare-metal":
         return
-    with ThreadPoolExecutor(64) as at_once:
-        silent = [
+    with ThreadPoolExecutor(64) as executor:
+        unreachable = [
             node.name
-            for node, hears in zip(topology.nodes, at_once.map(_hears, topology.nodes), strict=True)
-            if not hears
+            for node, is_reachable in zip(topology.nodes, executor.map(_is_reachable, topology.nodes), strict=True)
+            if not is_reachable
         ]
-    if silent:
-        says = f"{len(silent)} of {len(topology.nodes)} do not answer on port {TALOS_PORT}: {', '.join(silent[:5])}"
-        yield Seen("machines", "bad", says, "boot them from an image of Talos, and see that this machine reaches them")
+    if unreachable:
+        names = join_names(unreachable, limit=5)
+        message = f"{len(unreachable)} of {len(topology.nodes)} are unreachable on port {TALOS_PORT}: {names}"
+        yield Seen("machines", "bad", message, "boot them from a Talos image, and check the network path to them")
     else:
-        yield Seen("machines", "good", f"all {len(topology.nodes)} answer")
+        yield Seen("machines", "good", f"all {len(topology.nodes)} are reachable")
 
 
-def _hears(node: Node) -> bool:
+def _is_reachable(node: Node) -> bool:
     try:
-        with socket.create_connection((str(node.address), TALOS_PORT), timeout=_WITHIN):
+        with socket.create_connection((str(node.address), TALOS_PORT), timeout=_TIMEOUT_SECONDS):
             return True
     except OSError:
         return False

@@ -8,23 +8,23 @@ from ipaddress import IPv4Address, ip_network
 from talos_stacks.cli.doctor.results import Seen, Subject
 from talos_stacks.topology.runner_proxy import proxy_conflict
 
-_ENGINE = IPv4Address("127.0.0.1")
+_PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 
 
 def proxy(subject: Subject) -> Iterator[Seen]:
     """Report variables that divert connections to the nodes, or from the program to Pulumi."""
     if subject.topology and (conflict := proxy_conflict(subject.topology, os.environ)):
         yield Seen("proxy", "bad", *conflict)
-    if variable := _engine_proxy(os.environ):
+    if variable := _pulumi_proxy(os.environ):
         problem = f"{variable} sends the program to Pulumi through a proxy: `make up` works, plain `pulumi` does not"
         exceptions = "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"
-        yield Seen("proxy", "notice", problem, f"add {_ENGINE} to {exceptions}, in lowercase")
+        yield Seen("proxy", "notice", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
 
 
-def _engine_proxy(environment: Mapping[str, str]) -> str | None:
+def _pulumi_proxy(environment: Mapping[str, str]) -> str | None:
     """Return the variable that gRPC applies to Pulumi's address. It reads lowercase names, and proxies loopback."""
     for entry in environment.get("no_grpc_proxy", environment.get("no_proxy", "")).split(","):
         with suppress(ValueError):
-            if _ENGINE in ip_network(entry.strip(), strict=False):
+            if _PULUMI_ADDRESS in ip_network(entry.strip(), strict=False):
                 return None
     return next((name for name in ("grpc_proxy", "https_proxy", "http_proxy") if environment.get(name)), None)

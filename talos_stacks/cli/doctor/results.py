@@ -1,4 +1,4 @@
-"""What is looked at, and what is seen."""
+"""The input and the result of a doctor check."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,7 +10,7 @@ from talos_stacks.topology import Topology
 
 @dataclass(frozen=True)
 class Subject:
-    """A project, and one of its stacks; ``topology`` is that of its cluster."""
+    """The project to check and, if one is selected, a stack and its cluster's topology."""
 
     folder: Path
     stack: StackFile | None
@@ -19,7 +19,7 @@ class Subject:
 
 @dataclass(frozen=True)
 class Seen:
-    """One thing. A notice is worth knowing and stops nobody; what is bad comes with its cure."""
+    """The result of one check. A notice does not block an update. ``cure`` is the fix for a problem."""
 
     what: str
     state: Literal["good", "notice", "bad"]

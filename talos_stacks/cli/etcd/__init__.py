@@ -1,26 +1,29 @@
-"""`talos-stacks etcd`: snapshots of etcd, how its members are, and what they need now and then."""
+"""`talos-stacks etcd`: inspect, back up, defragment and restore etcd."""
 
 from talos_stacks.cli.etcd import decrypt, defragment, key, restore, snapshot, status
 from talos_stacks.cli.options import EXIT_CODES, Parsers, group
 
 _COMMANDS = (snapshot, status, defragment, restore, decrypt, key)
-_ABOUT = "Looks after the etcd of a stack, which has everything that Kubernetes knows."
+_ABOUT = """Inspect, back up, defragment and restore a stack's etcd cluster, which stores all Kubernetes objects.
+
+Credentials come from the Pulumi state, or from --talosconfig. The minimum role is os:reader for status,
+os:etcd:backup for snapshot, os:operator for defragment and os:admin for restore."""
 _EPILOG = f"""examples:
   talos-stacks etcd status --stack prod
   talos-stacks etcd snapshot --stack prod
   talos-stacks etcd snapshot --help
 
 {EXIT_CODES}
-  2  `etcd status` found something wrong"""
+  2  `etcd status` found a problem"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the commands into the table."""
+    """Register the command and its subcommands."""
     group(
         parsers,
         "etcd",
         _COMMANDS,
-        summary="snapshots, status, defragmentation and restore of etcd",
+        summary="inspect, back up, defragment and restore etcd",
         about=_ABOUT,
         epilog=_EPILOG,
     )

@@ -1,50 +1,55 @@
-"""`talos-stacks etcd key`: the key of a stack's snapshots, kept as a secret of the stack."""
+"""`talos-stacks etcd key`: create or rotate the age key that encrypts a stack's snapshots."""
 
 import argparse
 
 from talos_stacks.cli import backend
 from talos_stacks.cli.cluster_context import topology_of
-from talos_stacks.cli.options import Parsers, command, one, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
 from talos_stacks.cli.terminal import say, tell
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 
-_ABOUT = f"""Makes an age key for the snapshots of a stack, once. Its secret half, the identity, becomes a secret of the
-stack, {IDENTITY}: encrypted in the stack file, as everything that `pulumi config set --secret` sets. Its public
-half, the recipient, is printed: write it into the stack file. A key that is there is shown. --rotate puts a new one
-in its place among the recipients, and keeps the old identity for older snapshots. A second recipient whose identity is
-kept elsewhere helps when the passphrase is lost."""
+_ABOUT = f"""Create the age key that encrypts a stack's snapshots. Its private half, the identity, is stored
+encrypted in the stack file as the secret {IDENTITY}. Its public half, the recipient, is printed;
+add it to `backup.recipients` in the stack file. If the key exists, its recipient is printed again.
+
+--rotate replaces the recipient with a new one, and keeps the old identity for older snapshots.
+Consider a second recipient whose identity is stored elsewhere, in case the passphrase is lost."""
 _EPILOG = f"""examples:
   talos-stacks etcd key --stack prod
   talos-stacks etcd key --stack prod --rotate
-  pulumi config get {IDENTITY} --stack prod       # the identity itself, for a safe"""
+  pulumi config get {IDENTITY} --stack prod       # print the identity, to keep a copy"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "key", run, summary="make the key of the snapshots", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "PULUMI_STACK, else lab")
-    parser.add_argument("--rotate", action="store_true", help="use a new key from now on; the old ones are kept")
+    """Register the command."""
+    parser = command(
+        parsers, "key", run, summary="create or rotate the snapshot encryption key", about=_ABOUT, epilog=_EPILOG
+    )
+    stack_option(parser, SINGLE_STACK)
+    parser.add_argument(
+        "--rotate", action="store_true", help="encrypt future snapshots with a new key; the old identities are kept"
+    )
 
 
 def run(options: argparse.Namespace) -> int:
-    """Show the recipient of the newest key, which is made where there is none or another one is wanted."""
+    """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
     stack = one(options)
     backup = topology_of(stack).backup
-    named = list(backup.recipients if backup else ())
-    known = backend.config(stack).get(IDENTITY, "")
-    if options.rotate or not known:
-        known = f"{keys.new_identity()}\n{known}".strip()
-        backend.set_secret(stack, IDENTITY, known)  # first: no snapshot may be for a key that nobody has
-        tell(f"{IDENTITY} is a secret of the stack {stack.name} now; keep {stack.path.name} under version control")
-    recipient, *older = (keys.recipient_of(str(each)) for each in keys.identities(known))
-    for index, each in enumerate(named):
-        if options.rotate and each in older:
+    recipients = list(backup.recipients if backup else ())
+    identities_text = backend.config(stack).get(IDENTITY, "")
+    if options.rotate or not identities_text:
+        identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
+        backend.set_secret(stack, IDENTITY, identities_text)  # first, so that no snapshot is encrypted to a lost key
+        tell(f"stored {IDENTITY} as a secret of stack {stack.name}; commit {stack.path.name}")
+    recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))
+    for index, configured in enumerate(recipients):
+        if options.rotate and configured in older:
             backend.set_value(stack, f"backup.recipients[{index}]", recipient)
-            named[index] = recipient
-            tell(f"backup.recipients[{index}] is the new key now; older snapshots can still be read")
+            recipients[index] = recipient
+            tell(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
     say(recipient)
-    if recipient not in named:
-        tell(f"write into {stack.path.name}, below the cluster, with a folder or s3://bucket/prefix:")
+    if recipient not in recipients:
+        tell(f"add this to the cluster in {stack.path.name}; `to` is a directory or s3://bucket/prefix:")
         tell(f"  backup: {{ recipients: [{recipient}], to: backups }}")
     return 0

@@ -1,21 +1,24 @@
-"""`talos-stacks etcd snapshot`: everything that etcd has, encrypted, in a file or a bucket."""
+"""`talos-stacks etcd snapshot`: save an encrypted etcd snapshot to a directory or a bucket."""
 
 import argparse
 from pathlib import Path
 
 from talos_stacks.cli.cluster_context import Living, answered, living
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, output_option, stack_option, talosconfig_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.terminal import say, say_json
 from talos_stacks.lifecycle.snapshots.create import take
 from talos_stacks.lifecycle.snapshots.settings import not_recipients, place_of
 from talos_stacks.lifecycle.snapshots.storage import Place
 from talos_stacks.topology.settings import Backup
 
-_ABOUT = """Takes a snapshot from a healthy member that votes and does not lead. It is checked against the hash at its
-end, encrypted to the age recipients of the stack file while it streams, and kept where the stack file says, under the
-name of the cluster and the time. Under that name there is a whole snapshot or none. A role os:etcd:backup is enough
-for the machines."""
+_ABOUT = """Take a snapshot from a healthy voting member, trying the leader last. If the stream fails, the next
+member is tried. The snapshot is verified against its SHA-256 hash and encrypted to `backup.recipients`
+while it streams, so it is never on disk in plaintext. Any age tool can decrypt it.
+
+It is saved in `backup.to`, named after the cluster and the time, and only appears there once it is
+complete. The Talos role os:etcd:backup is sufficient. A bucket's credentials come from the same
+variables as for `pulumi login s3://...`, such as AWS_ACCESS_KEY_ID, or from the machine's role."""
 _EPILOG = """examples:
   talos-stacks etcd snapshot --stack prod
   talos-stacks etcd snapshot --stack prod --out before-the-move.db.age
@@ -23,47 +26,47 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "snapshot", run, summary="keep a snapshot, encrypted", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "PULUMI_STACK, else lab")
+    """Register the command."""
+    parser = command(parsers, "snapshot", run, summary="save an encrypted snapshot", about=_ABOUT, epilog=_EPILOG)
+    stack_option(parser, SINGLE_STACK)
     talosconfig_option(parser)
-    parser.add_argument("--out", type=Path, metavar="FILE", help="this file, in place of where the stack file says")
+    parser.add_argument("--out", type=Path, metavar="FILE", help="write to this file instead of `backup.to`")
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Take it, or say why not."""
-    found = living(options)
-    backup = backup_of(found)
-    place, name = place_of(backup, found.stack.folder), ""
+    """Take the snapshot and print where it was saved."""
+    context = living(options)
+    backup = _backup_settings(context)
+    storage, name = place_of(backup, context.stack.folder), ""
     if options.out:
-        place, name = Place(str(options.out.parent), Path()), options.out.name
-    taken = answered(
+        storage, name = Place(str(options.out.parent), Path()), options.out.name
+    snapshot = answered(
         lambda: take(
-            found.topology.name,
-            found.topology.controlplanes,
-            found.credentials,
-            place,
+            context.topology.name,
+            context.topology.controlplanes,
+            context.credentials,
+            storage,
             backup.recipients,
-            patience=found.patience,
+            patience=context.patience,
             name=name,
         )
     )
     if options.output == "json":
-        say_json({"stack": found.stack.name, **vars(taken)})
+        say_json({"stack": context.stack.name, **vars(snapshot)})
     else:
-        say(str(taken))
+        say(str(snapshot))
     return 0
 
 
-def backup_of(found: Living) -> Backup:
-    """What the stack file says of snapshots; raises CliError where it says nothing, or something wrong."""
-    backup = found.topology.backup
+def _backup_settings(context: Living) -> Backup:
+    """Return the stack file's `backup` settings. Raises CliError if they are missing or invalid."""
+    backup = context.topology.backup
     if backup is None:
         raise CliError(
-            f"{found.stack.path.name} does not say where snapshots are kept and who can read them: `talos-stacks etcd"
-            f" key --stack {found.stack.name}` makes a key and shows what to write"
+            f"{context.stack.path.name} has no `backup` settings; `talos-stacks etcd key --stack {context.stack.name}`"
+            " creates a key and shows what to add"
         )
-    if wrong := list(not_recipients(backup)):
-        raise CliError(found.stack.told(wrong))
+    if errors := list(not_recipients(backup)):
+        raise CliError(context.stack.told(errors))
     return backup

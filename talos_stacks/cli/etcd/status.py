@@ -1,76 +1,78 @@
-"""`talos-stacks etcd status`: the members as they say themselves."""
+"""`talos-stacks etcd status`: show the status that each etcd member reports."""
 
 import argparse
 from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.cli.cluster_context import Living, answered, living
-from talos_stacks.cli.options import Parsers, command, output_option, stack_option, talosconfig_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.table import table
 from talos_stacks.cli.terminal import paint, say, say_json
-from talos_stacks.clients.talos import etcd_maintenance as upkeep
+from talos_stacks.clients.talos import etcd_maintenance
 from talos_stacks.clients.talos.etcd_maintenance import Upkeep
 from talos_stacks.clients.talos.polling import Patience
 
-_ABOUT = """Shows every member of etcd: who leads, who votes, how large its database is and how much of it is in use,
-where it is in the raft log, its version and its alarms; then what is wrong. A database that is much larger than what is
-in use gives it back with `talos-stacks etcd defragment`.
+_ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
+any problems. If a database is much larger than its used size, run `talos-stacks etcd defragment`.
 
-Without a leader, etcd does not list its members. The table then has one row for each control plane of the stack file,
-and the raft term and index show which member has the newest log."""
+Without a leader, etcd does not list its members or alarms. The table then has one row for each control
+plane in the stack file, and the raft term and index show which member has the newest log."""
 _EPILOG = """examples:
   talos-stacks etcd status --stack prod
   talos-stacks etcd status --stack prod --output json
 
 exit codes:
-  0  every control plane of the stack file votes, all members agree, no alarm
-  1  an error: no member of etcd is known to run
-  2  something is wrong, which the last lines say"""
-_LOOK = Patience(timeout=20, attempts=2)
+  0  every control plane is a voting member, all members agree, and there is no alarm
+  1  error, or no etcd member is known to be running
+  2  there are problems, listed below the table"""
+_QUICK_PROBE = Patience(timeout=20, attempts=2)
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "status", run, summary="how the members are", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "PULUMI_STACK, else lab")
+    """Register the command."""
+    parser = command(parsers, "status", run, summary="show the status of each member", about=_ABOUT, epilog=_EPILOG)
+    stack_option(parser, SINGLE_STACK)
     talosconfig_option(parser)
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Ask every control plane, once."""
-    found = living(options)
-    seen = answered(lambda: _look(found))
-    wrong = list(_wrong(seen))
-    rows = _rows(seen)
+    """Query each control plane once."""
+    context = living(options)
+    overview = answered(lambda: _inspect(context))
+    problems = list(_find_problems(overview))
+    rows = _rows(overview)
     if options.output == "json":
-        say_json({"stack": found.stack.name, "members": rows, "findings": wrong})
+        say_json({"stack": context.stack.name, "members": rows, "findings": problems})
     else:
-        for line in table([{name: _told(name, value) for name, value in row.items()} for row in rows]):
+        for line in table([{name: _format_cell(name, value) for name, value in row.items()} for row in rows]):
             say(line)
-        for line in wrong:
+        for line in problems:
             say(paint(line, "yellow"))
     if not rows:
         return 1
-    return 2 if wrong else 0
+    return 2 if problems else 0
 
 
-async def _look(found: Living) -> Upkeep:
-    async with _LOOK.fleet(found.credentials) as fleet:
-        return await upkeep.look(fleet, found.topology.members)
+async def _inspect(context: Living) -> Upkeep:
+    async with _QUICK_PROBE.fleet(context.credentials) as fleet:
+        return await etcd_maintenance.look(fleet, context.topology.members)
 
 
-def _rows(seen: Upkeep) -> list[dict[str, Any]]:
+def _rows(overview: Upkeep) -> list[dict[str, Any]]:
     """Return a row for each member, or for each control plane if members run but none returns the member list."""
-    if seen.etcd.seats or seen.etcd.has_quorum is None:
-        return [_row(seat.name, seat.member.id, seen.role_of(seat), seen) for seat in seen.etcd.seats]
-    return [_row(view.name, view.member_id, seen.role_on(view.name), seen) for view in seen.etcd.views]
+    if overview.etcd.seats or overview.etcd.has_quorum is None:
+        return [
+            _row(membership.name, membership.member.id, overview.role_of(membership), overview)
+            for membership in overview.etcd.seats
+        ]
+    return [_row(view.name, view.member_id, overview.role_on(view.name), overview) for view in overview.etcd.views]
 
 
-def _row(member: str, member_id: int, role: str | None, seen: Upkeep) -> dict[str, Any]:
-    status = seen.statuses.get(member)
+def _row(member: str, member_id: int, role: str | None, overview: Upkeep) -> dict[str, Any]:
+    status = overview.statuses.get(member)
     row: dict[str, Any] = {"member": member, "id": f"{member_id:016x}" if member_id else None, "role": role}
-    known = (
+    reported = (
         {
             "dbSize": status.db_size,
             "dbSizeInUse": status.db_size_in_use,
@@ -85,11 +87,11 @@ def _row(member: str, member_id: int, role: str | None, seen: Upkeep) -> dict[st
         else {}
     )
     names = ("dbSize", "dbSizeInUse", "raftTerm", "raftIndex", "raftAppliedIndex", "version", "storageVersion")
-    alarms = None if seen.alarms is None else seen.alarms_of(member_id)
-    return row | dict.fromkeys((*names, "errors")) | known | {"alarms": alarms}
+    alarms = None if overview.alarms is None else overview.alarms_of(member_id)
+    return row | dict.fromkeys((*names, "errors")) | reported | {"alarms": alarms}
 
 
-def _told(name: str, value: Any) -> str:
+def _format_cell(name: str, value: Any) -> str:
     if value is None:
         return "unknown"
     if name.startswith("dbSize"):
@@ -97,24 +99,27 @@ def _told(name: str, value: Any) -> str:
     return ", ".join(value) if isinstance(value, list) else str(value)
 
 
-def _wrong(seen: Upkeep) -> Iterator[str]:
-    for reason in seen.etcd.doubts():
+def _find_problems(overview: Upkeep) -> Iterator[str]:
+    for reason in overview.etcd.doubts():
         yield f"{reason.words}; {reason.cure}"
-    for view in seen.etcd.not_voting:
+    for view in overview.etcd.not_voting:
         if view.up is not None:
-            yield f"{view.name} does not vote: {view.said or 'it is no member'}"
-    for seat in seen.etcd.voters:
-        if seat.view and seat.up is False:
-            yield f"{seat.name} is not up: {seat.view.said}"
-    if seen.alarms is None and seen.etcd.seats:
-        yield "no member says which alarms are raised"
-    for alarm in seen.alarms or ():
-        yield _alarm(
-            next((seat.name for seat in seen.etcd.seats if seat.member.id == alarm.member_id), "?"), alarm.kind
+            yield f"{view.name} is not a voting member: {view.said or 'it is not in the member list'}"
+    for membership in overview.etcd.voters:
+        if membership.view and membership.up is False:
+            yield f"{membership.name} is down: {membership.view.said}"
+    if overview.alarms is None and overview.etcd.seats:
+        yield "no member returned the list of alarms"
+    for alarm in overview.alarms or ():
+        yield _describe_alarm(
+            next(
+                (membership.name for membership in overview.etcd.seats if membership.member.id == alarm.member_id), "?"
+            ),
+            alarm.kind,
         )
 
 
-def _alarm(name: str, kind: str) -> str:
+def _describe_alarm(name: str, kind: str) -> str:
     if kind == "NOSPACE":
-        return f"{name} raises {kind}: etcd takes no more writes; `talos-stacks etcd defragment --disarm` after that"
-    return f"{name} raises {kind}: its data is damaged; replace that member, and never defragment it"
+        return f"{name} has a {kind} alarm, so etcd rejects writes; run `talos-stacks etcd defragment --disarm`"
+    return f"{name} has a {kind} alarm: its data is damaged; replace that member, and do not defragment it"

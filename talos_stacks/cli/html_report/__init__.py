@@ -1,4 +1,4 @@
-"""One page about a cluster, for people who were not there: a single file that needs nothing from anywhere."""
+"""Render a self-contained HTML report of a cluster, for `status --output html` and for rehearsals."""
 
 from talos_stacks.cli.html_report.changes import Group, grouped
 from talos_stacks.cli.html_report.page import Page, html

@@ -1,4 +1,4 @@
-"""What changes for which machines, as `talos-stacks diff --output json` says it."""
+"""Group the output of `talos-stacks diff --output json` by nodes with identical changes."""
 
 import json
 from collections.abc import Iterable, Mapping
@@ -8,22 +8,22 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Group:
-    """Machines for which the same things change."""
+    """Nodes that have identical changes."""
 
     machines: tuple[str, ...]
     changes: tuple[Mapping[str, Any], ...]
-    """Each has ``path``, ``kind``, ``secret``, ``cause`` (file and line), and ``old`` and ``new`` where they show."""
+    """Each has ``path``, ``kind``, ``secret``, ``cause`` (file and line), and ``old`` and ``new`` unless redacted."""
     only: str | None = None
-    """``old`` or ``new`` where the machines are on one side alone."""
+    """``old`` or ``new`` if the nodes exist on that side only."""
 
 
 def grouped(nodes: Iterable[Mapping[str, Any]]) -> tuple[Group, ...]:
-    """Return the nodes that differ, those with the same changes together."""
-    found: dict[str, list[Mapping[str, Any]]] = {}
+    """Return the nodes that differ, grouped by their changes."""
+    groups: dict[str, list[Mapping[str, Any]]] = {}
     for node in nodes:
         if node["only"] or node["changes"]:
-            found.setdefault(json.dumps([node["only"], node["changes"]]), []).append(node)
+            groups.setdefault(json.dumps([node["only"], node["changes"]]), []).append(node)
     return tuple(
-        Group(tuple(node["node"] for node in same), tuple(same[0]["changes"]), same[0]["only"])
-        for same in found.values()
+        Group(tuple(node["node"] for node in members), tuple(members[0]["changes"]), members[0]["only"])
+        for members in groups.values()
     )

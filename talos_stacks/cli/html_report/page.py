@@ -1,4 +1,4 @@
-"""The page and what is on it."""
+"""The content of the report, and its rendering."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,31 +13,31 @@ from talos_stacks.cli.html_report.timeline import Axis, Lane
 
 @dataclass(frozen=True)
 class Page:
-    """What there is to say. A part that is empty is not on the page."""
+    """The content of a report. Empty sections are omitted."""
 
     about: str
-    """What one looks at, and when it was made."""
+    """The subject of the report, and when it was created."""
     is_well: bool
     verdict: str
     cluster: Mapping[str, Any]
-    """As `talos-stacks draw --output json` has it."""
+    """The topology, as `talos-stacks draw --output json` prints it."""
     states: Mapping[str, str] = field(default_factory=dict)
-    """What each machine does, by its name; one that does not run is marked."""
+    """Each node's stage, by name. Nodes that are not running are highlighted."""
     findings: Sequence[str] = ()
     changes: Sequence[Group] = ()
     compared: str = ""
-    """With what the changes are a comparison."""
+    """A description of what the changes are relative to."""
     lanes: Sequence[Lane] = ()
     unit: str = ""
-    """What a second of the timeline is."""
+    """A description of the timeline's time scale."""
     rows: Sequence[Mapping[str, str]] = ()
-    """A table of the machines, with the same columns in each row."""
+    """The table of nodes. All rows have the same columns."""
     not_compared: str = ""
     """The reason why the page cannot show changes, if it should."""
 
 
 def html(page: Page) -> str:
-    """Return the page as one file: no script, nothing from elsewhere, for screens of any width and for paper."""
+    """Render the report as one file with no scripts or external resources, for any screen width and for print."""
     environment = Environment(
         loader=FileSystemLoader(Path(__file__).parent),
         autoescape=True,

@@ -1,19 +1,19 @@
-"""Lanes of a timeline: where on a page a moment is."""
+"""The timeline's lanes, and the axis that maps times to horizontal positions."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-_IDLE = 300.0
-"""Seconds in which nothing begins or ends; more of them are cut out."""
-_CUT = 30.0
-"""Seconds as which a cut is drawn."""
+_MAX_GAP_SECONDS = 300.0
+"""Gaps without events that are longer than this are collapsed."""
+_COLLAPSED_GAP_SECONDS = 30.0
+"""The width of a collapsed gap."""
 _TICKS = 6
 
 
 @dataclass(frozen=True)
 class Span:
-    """A time, in seconds, in which something was in a state, which is a class of the style sheet."""
+    """An interval in seconds. ``state`` is its CSS class, and ``says`` its label."""
 
     start: float
     end: float
@@ -23,7 +23,7 @@ class Span:
 
 @dataclass(frozen=True)
 class Mark:
-    """A moment in which something happened."""
+    """An event at one point in time. ``state`` is its CSS class, and ``says`` its label."""
 
     at: float
     state: str
@@ -32,7 +32,7 @@ class Mark:
 
 @dataclass(frozen=True)
 class Lane:
-    """One machine, or what all of them make together."""
+    """One row of the timeline: a node, or a cluster service such as etcd."""
 
     name: str
     spans: tuple[Span, ...]
@@ -40,33 +40,32 @@ class Lane:
 
 
 class Axis:
-    """Tells how far from the left a moment is, in percent; long times in which nothing happens take little room."""
+    """Maps times to positions, in percent from the left. Long gaps without events are collapsed."""
 
     def __init__(self, lanes: Sequence[Lane]) -> None:
-        """Take the moments of all lanes."""
         moments = sorted({moment for lane in lanes for moment in _moments(lane)}) or [0.0]
-        self._places = {moments[0]: 0.0}
+        self._offsets = {moments[0]: 0.0}
         for before, after in pairwise(moments):
             gap = after - before
-            self._places[after] = self._places[before] + (gap if gap <= _IDLE else _CUT)
-        self._whole = self._places[moments[-1]] or 1.0
+            self._offsets[after] = self._offsets[before] + (gap if gap <= _MAX_GAP_SECONDS else _COLLAPSED_GAP_SECONDS)
+        self._width = self._offsets[moments[-1]] or 1.0
 
     def at(self, moment: float) -> float:
-        """Return the place of a moment of these lanes."""
-        return round(100 * self._places[moment] / self._whole, 2)
+        """Return the position of a time that occurs in the lanes."""
+        return round(100 * self._offsets[moment] / self._width, 2)
 
     def ticks(self) -> list[tuple[float, str]]:
-        """Return some places with their times, the first moment being 0:00."""
-        first, found, last = min(self._places), list[tuple[float, str]](), -100.0
-        for moment in self._places:
+        """Return the position and label of each tick, counting from 0:00."""
+        first, ticks, last = min(self._offsets), list[tuple[float, str]](), -100.0
+        for moment in self._offsets:
             if self.at(moment) - last >= 100 / _TICKS and self.at(moment) <= 100 - 50 / _TICKS:
                 last = self.at(moment)
-                found.append((last, clock(moment - first)))
-        return found
+                ticks.append((last, clock(moment - first)))
+        return ticks
 
 
 def clock(seconds: float) -> str:
-    """Return minutes and seconds, and hours where there are any."""
+    """Format a duration as M:SS, or as H:MM:SS from one hour."""
     minutes, rest = divmod(round(seconds), 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"

@@ -1,12 +1,13 @@
-"""`talos-stacks import`: a cluster that runs, managed by something else, becomes a stack."""
+"""`talos-stacks import`: create a stack from an existing Talos cluster."""
 
 from talos_stacks.cli.import_ import cluster, talhelper, talosctl, tofu, topf
 from talos_stacks.cli.import_.common import EXIT_CODES
 from talos_stacks.cli.options import Parsers, group
 
 _COMMANDS = (cluster, talosctl, talhelper, topf, tofu)
-_ABOUT = """Makes a stack of a Talos cluster that runs: a stack file, patches, and its secrets, which are encrypted.
-Then it renders that stack and compares it with what the machines have. No machine is changed."""
+_ABOUT = """Create a stack from an existing Talos cluster: a stack file, patches for settings that have no key in
+it, and encrypted secrets. The new stack is then rendered and compared with the nodes' machine configs,
+and every difference is listed. Nothing is written without --out. No node is changed."""
 _EPILOG = f"""examples:
   talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod --out .
   talos-stacks import talosctl configs/ --name prod --out .
@@ -19,5 +20,12 @@ _EPILOG = f"""examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the commands into the table."""
-    group(parsers, "import", _COMMANDS, summary="make a stack of a cluster that runs", about=_ABOUT, epilog=_EPILOG)
+    """Register the command and its subcommands."""
+    group(
+        parsers,
+        "import",
+        _COMMANDS,
+        summary="create a stack from an existing Talos cluster",
+        about=_ABOUT,
+        epilog=_EPILOG,
+    )

@@ -1,4 +1,4 @@
-"""What a state of OpenTofu says of its resources."""
+"""Read resource attributes from an OpenTofu or Terraform state."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -9,21 +9,28 @@ Attributes = Mapping[str, Any]
 
 
 def each_of(kind: str, resources: Iterable[Attributes]) -> list[Attributes]:
-    """Return the attributes of all resources of a kind; data sources have the same."""
-    return [each["attributes"] for resource in resources if resource["type"] == kind for each in resource["instances"]]
+    """Return the attributes of every instance of a resource type, including data sources."""
+    return [
+        instance["attributes"]
+        for resource in resources
+        if resource["type"] == kind
+        for instance in resource["instances"]
+    ]
 
 
 def first(values: Attributes, block: str) -> Attributes:
-    """Return the first block of a name; an empty one where there is none."""
+    """Return the first nested block with a name, or an empty one."""
     return next(iter(values.get(block) or ()), {})
 
 
 def volumes(ids: Iterable[str]) -> Blank | None:
-    """Return what has to be said of volumes at a machine: a state does not tell what Talos does with them."""
-    named = ", ".join(ids)
-    return Blank(f"its volumes by name, each with its size and, as adopt, its id: {named}", {}) if named else None
+    """Return a blank for a machine's volumes, because the state does not show how Talos uses them."""
+    id_list = ", ".join(ids)
+    return (
+        Blank(f"its volumes by name, each with its size and with its id as `adopt`: {id_list}", {}) if id_list else None
+    )
 
 
 def said(values: Attributes) -> dict[str, Any]:
-    """Return what is there, as a stack file has it."""
+    """Return the values that are not None."""
     return {key: value for key, value in values.items() if value is not None}

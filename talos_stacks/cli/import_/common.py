@@ -1,4 +1,4 @@
-"""What all ways in have in common: what a person says of machines, what is written, and what is said of it."""
+"""The options, file output and report that all `import` subcommands share."""
 
 import argparse
 from collections.abc import Iterator, Sequence
@@ -11,13 +11,13 @@ from talos_stacks.cli import backend
 from talos_stacks.cli.compare import against
 from talos_stacks.cli.difference import NodeDifference
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.kubeadm.transcribe import plain, stack_name
+from talos_stacks.cli.kubeadm.options import finding_json, parse_stack_name
 from talos_stacks.cli.options import output_option, project
 from talos_stacks.cli.rendered_configs import Prepared
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.terminal import paint, say, say_json, tell
 from talos_stacks.cli.write_files import write
-from talos_stacks.findings import written
+from talos_stacks.findings import plural, written
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
@@ -25,113 +25,120 @@ from talos_stacks.migration.secrets_source import STORED
 from talos_stacks.migration.talos import DISKS, Adopted, Machine, Said, adopt, meant
 from talos_stacks.pulumi_cli.stack_errors import called
 
-_FOUND = 2
+_EXIT_FINDINGS = 2
 EXIT_CODES = """exit codes:
-  0  the stack makes the configurations that the machines have
-  1  an error, which stderr explains
-  2  something is different, or has to be filled in"""
+  0  the stack renders the machine configs that the nodes have
+  1  error; see stderr
+  2  there are differences, or blanks to fill in"""
 
 
 def options_of(parser: argparse.ArgumentParser, *, with_machines: bool = True) -> None:
-    """Add what every way in takes; ``with_machines``: what only a person may know of them."""
-    parser.add_argument("--name", type=stack_name, required=True, metavar="NAME", help="the name of the stack")
+    """Add the shared options. ``with_machines`` adds those for nodes that the input does not fully describe."""
+    parser.add_argument(
+        "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
+    )
     if with_machines:
         for option, machine_type in (("--control-plane", "controlplane"), ("--worker", "worker")):
             parser.add_argument(
                 option,
-                type=partial(_said, machine_type),
-                dest="said",
+                type=partial(_parse_node, machine_type),
+                dest="declared",
                 action="append",
                 default=[],
                 metavar="NAME=ADDRESS",
-                help="a machine whose configuration does not say that; repeatable",
+                help=f"a {machine_type} node whose name or address is not in the input; repeatable",
             )
-    parser.add_argument("--out", type=Path, metavar="DIR", help="the checkout to write to (default: write nothing)")
-    parser.add_argument("--force", action="store_true", help="replace files that are there and differ")
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
+    parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
     output_option(parser)
 
 
 def take_over(options: argparse.Namespace, machines: Sequence[Machine]) -> int:
-    """Make the stack of some machines, write it, and say in what it differs from them."""
-    found = adopt(machines, options.name, project(options) / "patches")
-    left = [each for each in _differences(options.name, found, machines) if each.differs]
+    """Create a stack from the machines, write it, and report how it differs from them."""
+    imported = adopt(machines, options.name, project(options) / "patches")
+    differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
     if options.out is not None:
-        # A stack file without its secrets would begin another cluster.
+        # Without its secrets, the stack file would create a new cluster, so the backend must be available.
         if backend.ask(options.out, "whoami").returncode:
-            raise CliError(f"nothing was written: log in to the backend of the state first, with `{called()} login`")
-        write(options.name, found.files, options.out, force=options.force)
-        _keep(read(options.name, options.out), found)
+            raise CliError(f"nothing was written; log in to the state backend first with `{called()} login`")
+        write(options.name, imported.files, options.out, force=options.force)
+        _store_secrets(read(options.name, options.out), imported)
     if options.output == "json":
-        say_json(_plain(options.name, found, left))
+        say_json(_to_json(options.name, imported, differences))
     else:
-        for line in _lines(found, left):
+        for line in _format_report(imported, differences):
             say(line)
     if options.out is not None:
-        tell(f"wrote {len(found.files)} files to {options.out}; next: `talos-stacks check --stack {options.name}`")
-    return _FOUND if left or found.blanks else 0
+        tell(
+            f"wrote {plural(len(imported.files), 'file')} to {options.out};"
+            f" next: `talos-stacks check --stack {options.name}`"
+        )
+    return _EXIT_FINDINGS if differences or imported.blanks else 0
 
 
 def address(*texts: object) -> IPv4Address | None:
-    """Return the first IPv4 address among texts, each of which may be a list with commas."""
-    for each in ",".join(str(text or "") for text in texts).split(","):
+    """Return the first IPv4 address in the texts, each of which may be a comma-separated list."""
+    for candidate in ",".join(str(text or "") for text in texts).split(","):
         try:
-            return IPv4Address(each.strip())
+            return IPv4Address(candidate.strip())
         except ValueError:
             continue
     return None
 
 
-def _said(machine_type: str, text: str) -> Said:
+def _parse_node(machine_type: str, text: str) -> Said:
     name, _, address = text.partition("=")
     try:
         return Said(name, machine_type, IPv4Address(address) if address else None)
     except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} has no address: write it as cp-01=10.0.0.11") from None
+        raise argparse.ArgumentTypeError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
 
 
-def _differences(stack: str, found: Adopted, machines: Sequence[Machine]) -> Iterator[NodeDifference]:
-    """Yield for each machine what the stack would change."""
-    known = (*found.secrets.values(), *(value for value, _ in machine_secrets(found.bundle)))
+def _differences(stack: str, imported: Adopted, machines: Sequence[Machine]) -> Iterator[NodeDifference]:
+    """Yield the changes that the stack would make to each machine."""
+    secret_values = (*imported.secrets.values(), *(value for value, _ in machine_secrets(imported.bundle)))
     file = StackFile(stack, Path(f"Pulumi.{stack}.yaml"), {})
-    prepared = Prepared(file, found.plan, found.bundle, found.secrets, known)
+    prepared = Prepared(file, imported.plan, imported.bundle, imported.secrets, secret_values)
     for machine in machines:
-        node = found.plan.topology.node(machine.name)
+        node = imported.plan.topology.node(machine.name)
         sides = against(prepared, node, machine.configuration.text)
-        contract = found.plan.topology.versions.contract
+        contract = imported.plan.topology.versions.contract
         changes = compare(*(meant(side.shown, machine, contract) for side in sides))
-        disk = written((*found.plan.topology.place_of(node), "installDisk"))
-        blank = DISKS if disk in found.blanks else ()
-        yield NodeDifference(stack, machine.name, tuple(each for each in changes if each.path[:3] not in blank))
+        disk = written((*imported.plan.topology.place_of(node), "installDisk"))
+        ignored_paths = DISKS if disk in imported.blanks else ()
+        yield NodeDifference(
+            stack, machine.name, tuple(change for change in changes if change.path[:3] not in ignored_paths)
+        )
 
 
-def _keep(stack: StackFile, found: Adopted) -> None:
-    """Make secrets of the stack: what machines share, and what patches ask for."""
+def _store_secrets(stack: StackFile, imported: Adopted) -> None:
+    """Create the stack, and store the machine secrets and the secrets that its patches use."""
     backend.create(stack)
-    for name, value in {STORED: write_secrets_yaml(found.bundle), **found.secrets}.items():
+    for name, value in {STORED: write_secrets_yaml(imported.bundle), **imported.secrets}.items():
         backend.set_secret(stack, name, value)
-    tell(f"{1 + len(found.secrets)} secrets are encrypted in {stack.path.name}: keep it under version control")
+    tell(f"encrypted {plural(1 + len(imported.secrets), 'secret')} in {stack.path.name}; commit that file")
 
 
-def _lines(found: Adopted, left: Sequence[NodeDifference]) -> Iterator[str]:
-    if found.waived:
-        yield f"{paint('waived, as the cluster runs like this', 'yellow')}: {len(found.waived)}"
-        yield from (f"  {each}" for each in found.waived)
-    for what in dict.fromkeys(each.what for each in found.blanks.values()):
-        places = (place for place, each in found.blanks.items() if each.what == what)
-        yield f"{paint('to be filled in', 'yellow')}: {', '.join(places)}"
+def _format_report(imported: Adopted, differences: Sequence[NodeDifference]) -> Iterator[str]:
+    if imported.waived:
+        yield f"{paint('waived, because the cluster already runs this way', 'yellow')}: {len(imported.waived)}"
+        yield from (f"  {finding}" for finding in imported.waived)
+    for what in dict.fromkeys(blank.what for blank in imported.blanks.values()):
+        paths = (place for place, blank in imported.blanks.items() if blank.what == what)
+        yield f"{paint('to be filled in', 'yellow')}: {', '.join(paths)}"
         yield f"  {what}"
-    for each in left:
-        yield from each.lines()
-    if not left:
-        yield paint("the stack makes the configurations that the machines have", "green")
+    for diff in differences:
+        yield from diff.lines()
+    if not differences:
+        yield paint("the stack renders the machine configs that the nodes have", "green")
 
 
-def _plain(stack: str, found: Adopted, left: Sequence[NodeDifference]) -> dict[str, Any]:
+def _to_json(stack: str, imported: Adopted, differences: Sequence[NodeDifference]) -> dict[str, Any]:
     return {
         "stack": stack,
-        "files": dict(found.files),
-        "secrets": [STORED, *found.secrets],
-        "waived": [plain(each) for each in found.waived],
-        "blanks": list(found.blanks),
-        "differences": [each.plain() for each in left],
+        "files": dict(imported.files),
+        "secrets": [STORED, *imported.secrets],
+        "waived": [finding_json(finding) for finding in imported.waived],
+        "blanks": list(imported.blanks),
+        "differences": [diff.plain() for diff in differences],
     }

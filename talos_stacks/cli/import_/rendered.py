@@ -1,4 +1,4 @@
-"""Clusters that another program renders: it is asked for what it would apply, so that its rules are its own."""
+"""Import from tools that render machine configs. The tool itself is run, so its rules need no reimplementation."""
 
 import shutil
 import subprocess
@@ -16,27 +16,27 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.talos import Machine, Said, images_in, machine_each, node_name
 
-_LONGEST = 120.0  # seconds
+_TIMEOUT_SECONDS = 120.0
 
 
 def rendered(program: str, arguments: Iterable[str], folder: Path, install: str) -> dict[str, str]:
-    """Run a program that writes machine configurations into the folder that is its last argument; return the files.
+    """Run a tool that writes machine configs to the directory given as its last argument, and return the files.
 
-    Raises CliError with what it says where it fails. Its files, which hold secrets, are gone afterwards.
+    The directory is deleted afterwards, because the files contain secrets. Raises CliError with the tool's stderr.
     """
-    found = shutil.which(program)
-    if not found:
-        raise CliError(f"{program} is not on PATH, and renders the configurations: `{install}`")
+    executable = shutil.which(program)
+    if not executable:
+        raise CliError(f"{program} is needed to render the machine configs but is not on PATH; run `{install}`")
     with TemporaryDirectory(prefix="talos-stacks-") as out:
-        ended = _ended([found, *arguments, out], folder)
-        if ended.returncode:
-            said = [line for line in ended.stderr.splitlines() if line.strip()][-5:]
-            raise CliError("\n".join([f"{program} ended with {ended.returncode}", *said]))
+        result = _run([executable, *arguments, out], folder)
+        if result.returncode:
+            last_lines = [line for line in result.stderr.splitlines() if line.strip()][-5:]
+            raise CliError("\n".join([f"{program} exited with code {result.returncode}", *last_lines]))
         return texts_in(Path(out))
 
 
-def _ended(command: list[str], folder: Path) -> "subprocess.CompletedProcess[str]":
-    """Run a program that nobody answers."""
+def _run(command: list[str], folder: Path) -> "subprocess.CompletedProcess[str]":
+    """Run a program without input."""
     try:
         return subprocess.run(
             command,
@@ -45,34 +45,37 @@ def _ended(command: list[str], folder: Path) -> "subprocess.CompletedProcess[str
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
             text=True,
-            timeout=_LONGEST,
+            timeout=_TIMEOUT_SECONDS,
             check=False,
         )
     except subprocess.TimeoutExpired:
         name = Path(command[0]).name
-        raise CliError(f"{name} does not end: run it by hand in {folder}, it may ask for something") from None
+        raise CliError(f"{name} timed out and may be waiting for input; run it manually in {folder}") from None
 
 
 def completed(
-    texts: Mapping[str, str], given: Mapping[str, Any], name: str, where: str, said: Iterable[Said]
+    texts: Mapping[str, str], config: Mapping[str, Any], name_key: str, address_key: str, declared: Iterable[Said]
 ) -> list[Machine]:
-    """Return the machines, with what is ``given`` of them: ``name`` and ``where`` are keys of a node there.
+    """Return the machines in ``texts``, with the addresses and images from the tool's ``config``.
 
-    What a person has ``said`` counts more.
+    ``name_key`` and ``address_key`` are the keys of a node in ``config``. The user's ``declared`` nodes win.
     """
-    places = {str(each.get(name)): address(each.get(where)) for each in given.get("nodes") or ()}
-    by_node = {node_name(host): each for host, each in places.items()}
-    by_node |= {node_name(each.name): each.address for each in said if each.address}
-    known = tuple(images_in(given))
-    return [replace(each, said_address=by_node.get(each.name), images=known) for each in machine_each(texts, places)]
+    hosts = {str(node.get(name_key)): address(node.get(address_key)) for node in config.get("nodes") or ()}
+    by_node = {node_name(host): ip for host, ip in hosts.items()}
+    by_node |= {node_name(node.name): node.address for node in declared if node.address}
+    images = tuple(images_in(config))
+    return [
+        replace(machine, said_address=by_node.get(machine.name), images=images)
+        for machine in machine_each(texts, hosts)
+    ]
 
 
 def read(path: Path) -> dict[str, Any]:
-    """Return the map that a YAML file holds; raises CliError."""
+    """Return the map in a YAML file. Raises CliError."""
     try:
-        found = load(text_in(path))
+        documents = load(text_in(path))
     except ConfigError as error:
         raise CliError(f"{path}: {error}") from None
-    if len(found) != 1 or not isinstance(found[0], dict):
-        raise CliError(f"{path} holds no map")
-    return found[0]
+    if len(documents) != 1 or not isinstance(documents[0], dict):
+        raise CliError(f"{path} must contain a single YAML map")
+    return documents[0]

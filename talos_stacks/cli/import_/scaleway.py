@@ -1,4 +1,4 @@
-"""Instances of Scaleway in a state of OpenTofu, as the stack that adopts them has them."""
+"""Convert Scaleway Instances in an OpenTofu state to stack file settings that adopt them."""
 
 from collections.abc import Sequence
 
@@ -10,47 +10,47 @@ KIND = "scaleway_instance_server"
 _UNKNOWN = "00000000-0000-0000-0000-000000000000"
 _GATEWAY = Blank("the public address of the network's gateway, as `scw vpc-gw gateway list` shows it", "192.0.2.1")
 _NETWORK = Blank("the id of its private network, as `scw vpc private-network list` shows it", _UNKNOWN)
-_CARD = Blank("the id of its network card, as `scw instance private-nic list` shows it", _UNKNOWN)
+_NIC = Blank("the id of its private NIC, as `scw instance private-nic list` shows it", _UNKNOWN)
 _ADDRESS = Blank("the id of its address in the private network, as `scw ipam ip list` shows it", _UNKNOWN)
 
 
 def virtual(machine: Machine, resources: Sequence[Attributes]) -> Virtual | None:
-    """Return what a stack file says of the Instance that a machine is, by its name or address; None without one."""
+    """Return the settings for the Instance with a machine's name or address, or None if there is none."""
     address = str(machine.address)
-    cards = {each["server_id"]: each for each in each_of("scaleway_instance_private_nic", resources)}
+    nics = {item["server_id"]: item for item in each_of("scaleway_instance_private_nic", resources)}
     servers = each_of(KIND, resources)
-    found = next((each for each in servers if each["name"] == machine.name or address in _addresses(each)), None)
-    if found is None:
+    server = next((item for item in servers if item["name"] == machine.name or address in _addresses(item)), None)
+    if server is None:
         return None
-    own, card = first(found, "private_network"), cards.get(found["id"], {})
-    reserved = {each["address"]: each["id"] for each in each_of("scaleway_ipam_ip", resources)}
+    inline_nic, nic = first(server, "private_network"), nics.get(server["id"], {})
+    reserved = {item["address"]: item["id"] for item in each_of("scaleway_ipam_ip", resources)}
     gateways = each_of("scaleway_vpc_public_gateway_ip", resources)
-    root = first(found, "root_volume")
+    root = first(server, "root_volume")
     platform = {
         "kind": "scaleway",
-        "project": found["project_id"],
-        "zone": found["zone"],
-        "privateNetwork": _plain(card.get("private_network_id") or own.get("pn_id")) or _NETWORK,
+        "project": server["project_id"],
+        "zone": server["zone"],
+        "privateNetwork": _bare_id(nic.get("private_network_id") or inline_nic.get("pn_id")) or _NETWORK,
         "gateway": {"address": gateways[0]["address"] if len(gateways) == 1 else _GATEWAY},
     }
     node = {
-        "type": found["type"],
+        "type": server["type"],
         "rootVolume": {"size": root["size_in_gb"], "type": root["volume_type"]},
-        "volumes": volumes(map(_plain, found.get("additional_volume_ids") or ())),
+        "volumes": volumes(map(_bare_id, server.get("additional_volume_ids") or ())),
         "adopt": {
-            "id": _plain(found["id"]),
-            "privateNic": _plain(card.get("id") or own.get("pnic_id")) or _CARD,
-            "address": _plain(reserved.get(address) or _addresses(found).get(address)) or _ADDRESS,
+            "id": _bare_id(server["id"]),
+            "privateNic": _bare_id(nic.get("id") or inline_nic.get("pnic_id")) or _NIC,
+            "address": _bare_id(reserved.get(address) or _addresses(server).get(address)) or _ADDRESS,
         },
     }
     return Virtual(said(platform), said(node))
 
 
 def _addresses(server: Attributes) -> dict[str, str]:
-    """Return the ids of its addresses in private networks."""
-    return {each["address"]: each["id"] for each in server.get("private_ips") or ()}
+    """Return the ids of a server's private addresses, by address."""
+    return {item["address"]: item["id"] for item in server.get("private_ips") or ()}
 
 
-def _plain(identity: str | None) -> str:
-    """Return an id without its zone or region."""
-    return (identity or "").rpartition("/")[2]
+def _bare_id(resource_id: str | None) -> str:
+    """Return an id without its zone or region prefix."""
+    return (resource_id or "").rpartition("/")[2]

@@ -1,4 +1,4 @@
-"""`talos-stacks import talhelper`: from a talconfig.yaml."""
+"""`talos-stacks import talhelper`: import from a talconfig.yaml."""
 
 import argparse
 from pathlib import Path
@@ -8,8 +8,8 @@ from talos_stacks.cli.import_.common import EXIT_CODES, options_of, take_over
 from talos_stacks.cli.import_.rendered import completed, read, rendered
 from talos_stacks.cli.options import Parsers, command
 
-_ABOUT = """Lets talhelper render the machine configurations of a talconfig.yaml, with the secrets and variables beside
-it, and makes a stack of them. What is encrypted by SOPS, talhelper decrypts as always."""
+_ABOUT = """Run talhelper to render the machine configs of a talconfig.yaml, with the secrets and variables next to
+it, and create a stack from them. talhelper decrypts SOPS files as usual."""
 _EPILOG = f"""examples:
   talos-stacks import talhelper talconfig.yaml --name prod
   talos-stacks import talhelper ../home-ops/talos/talconfig.yaml --name prod --out .
@@ -20,18 +20,18 @@ _SECRETS = ("talsecret.sops.yaml", "talsecret.sops.yml", "talsecret.yaml", "tals
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "talhelper", run, summary="from a talconfig.yaml", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("file", type=Path, metavar="FILE", help="the talconfig.yaml")
+    """Register the command."""
+    parser = command(parsers, "talhelper", run, summary="import from a talconfig.yaml", about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("file", type=Path, metavar="FILE", help="the path of talconfig.yaml")
     options_of(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Render, and make the stack."""
-    given = read(options.file)
+    """Render the machine configs and create the stack."""
+    config = read(options.file)
     secrets = [options.file.with_name(name) for name in _SECRETS]
-    if not any(each.exists() for each in secrets):  # talhelper would make new ones, which no machine has
-        raise CliError(f"{secrets[0]} is missing: put the machine secrets of the cluster there")
-    said = ["genconfig", "--config-file", options.file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
-    texts = rendered("talhelper", said, options.file.parent, _INSTALL)
-    return take_over(options, completed(texts, given, "hostname", "ipAddress", options.said))
+    if not any(path.exists() for path in secrets):  # talhelper would generate new secrets, which no node has
+        raise CliError(f"{secrets[0]} is missing; put the cluster's machine secrets there")
+    arguments = ["genconfig", "--config-file", options.file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
+    texts = rendered("talhelper", arguments, options.file.parent, _INSTALL)
+    return take_over(options, completed(texts, config, "hostname", "ipAddress", options.declared))

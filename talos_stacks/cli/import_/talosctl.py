@@ -1,4 +1,4 @@
-"""`talos-stacks import talosctl`: from the files that `talosctl gen config` and people write."""
+"""`talos-stacks import talosctl`: import from machine config files, such as those of `talosctl gen config`."""
 
 import argparse
 from pathlib import Path
@@ -9,12 +9,12 @@ from talos_stacks.cli.options import Parsers, command
 from talos_stacks.cli.texts import text_in
 from talos_stacks.migration.talos import machines_in
 
-_OTHERS = {"secrets.yaml", "talosconfig.yaml", "kubeconfig.yaml"}
-_ABOUT = """Reads a folder with machine configurations. A configuration with a host name is one machine's. One without,
-such as controlplane.yaml and worker.yaml of `talosctl gen config`, is for all machines of its type; other files are
-patches of it, each for the machine whose host name it sets or whose name the file has.
+_NOT_MACHINE_CONFIGS = {"secrets.yaml", "talosconfig.yaml", "kubeconfig.yaml"}
+_ABOUT = """Read a directory of machine configs. A config with a hostname belongs to that node. One without, such as
+controlplane.yaml or worker.yaml from `talosctl gen config`, applies to all nodes of its type. Any other
+file is a patch for the node whose hostname it sets, or whose name the file has.
 
-What the files do not say, you do: which machines there are, and where."""
+If the files do not name every node and its address, add them with --control-plane and --worker."""
 _EPILOG = f"""examples:
   talos-stacks import talosctl clusterconfig/ --name prod --out .
   talos-stacks import talosctl configs/ --name prod --control-plane cp-01=10.0.0.11 --worker worker-01=10.0.0.21
@@ -23,24 +23,29 @@ _EPILOG = f"""examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "talosctl", run, summary="from machine configurations", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("folder", type=Path, metavar="DIR", help="the folder with the configurations")
+    """Register the command."""
+    parser = command(parsers, "talosctl", run, summary="import from machine config files", about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("folder", type=Path, metavar="DIR", help="the directory with the machine configs")
     options_of(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Read, and make the stack."""
-    return take_over(options, machines_in(texts_in(options.folder), options.said))
+    """Read the machine configs and create the stack."""
+    return take_over(options, machines_in(texts_in(options.folder), options.declared))
 
 
 def texts_in(folder: Path) -> dict[str, str]:
-    """Return the YAML files of a folder by their paths; raises CliError without any."""
+    """Return the content of a directory's YAML files, by path. Raises CliError if there are none."""
     if not folder.is_dir():
-        raise CliError(f"{folder} is no folder")
-    if (folder / "machines").is_dir():  # as `talos-stacks export` writes them
+        raise CliError(f"{folder} is not a directory")
+    if (folder / "machines").is_dir():  # the layout of `talos-stacks export`
         folder /= "machines"
-    files = [path for ending in ("yaml", "yml") for path in folder.glob(f"*.{ending}") if path.name not in _OTHERS]
+    files = [
+        path
+        for suffix in ("yaml", "yml")
+        for path in folder.glob(f"*.{suffix}")
+        if path.name not in _NOT_MACHINE_CONFIGS
+    ]
     if not files:
-        raise CliError(f"{folder} has no machine configurations: no file in it ends in .yaml")
+        raise CliError(f"{folder} has no machine configs: it contains no .yaml or .yml file")
     return {str(path): text_in(path) for path in sorted(files)}

@@ -1,4 +1,4 @@
-"""`talos-stacks import tofu`: from the state of OpenTofu or Terraform."""
+"""`talos-stacks import tofu`: import from an OpenTofu or Terraform state."""
 
 import argparse
 import json
@@ -18,9 +18,11 @@ from talos_stacks.migration.talos import Machine
 
 _APPLY = "talos_machine_configuration_apply"
 _PLATFORMS = (openstack, proxmox, scaleway)
-_ABOUT = f"""Reads a state in which the Talos provider has applied configurations: each {_APPLY} is a machine.
-`tofu state pull` writes it, whatever the backend. With --adopt the stack takes over the virtual machines of OpenStack,
-Proxmox VE or Scaleway in it, by their ids. What else is in the state stays there."""
+_ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
+{_APPLY} resource in it becomes a node.
+
+With --adopt, the stack also takes over the OpenStack, Proxmox VE or Scaleway VMs in the state, by their
+ids. Other resources are not imported."""
 _EPILOG = f"""examples:
   tofu state pull | talos-stacks import tofu - --name prod
   tofu state pull > state.json && talos-stacks import tofu state.json --name prod --out .
@@ -30,45 +32,47 @@ _EPILOG = f"""examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "tofu", run, summary="from a state of OpenTofu", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("file", metavar="FILE", help="the state, or - for standard input")
-    parser.add_argument("--adopt", action="store_true", help="the stack takes over the virtual machines too")
+    """Register the command."""
+    parser = command(
+        parsers, "tofu", run, summary="import from an OpenTofu or Terraform state", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("file", metavar="FILE", help="the state file, or - for standard input")
+    parser.add_argument("--adopt", action="store_true", help="also manage the existing VMs in the new stack")
     options_of(parser, with_machines=False)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Read, and make the stack."""
+    """Read the state and create the stack."""
     path = Path("/dev/stdin" if options.file == "-" else options.file)
     try:
-        found = json.loads(text_in(path))
-        machines = list(_machines(found["resources"]))
+        state = json.loads(text_in(path))
+        machines = list(_read_machines(state["resources"]))
     except (ValueError, LookupError, TypeError):
-        cure = "give what `tofu state pull` prints, which is not encrypted"
-        raise CliError(f"{options.file} is no state with resources: {cure}") from None
+        cure = "pass the unencrypted output of `tofu state pull`"
+        raise CliError(f"{options.file} is not a state with resources; {cure}") from None
     if not machines:
         raise CliError(f"{options.file} has no {_APPLY}")
-    return take_over(options, _adopted(options.file, machines, found["resources"]) if options.adopt else machines)
+    return take_over(options, _add_vms(options.file, machines, state["resources"]) if options.adopt else machines)
 
 
-def _adopted(file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]]) -> list[Machine]:
-    """Add to each machine what it is on its platform; raises CliError where the state does not have it."""
-    platform = next((each for each in _PLATFORMS if each_of(each.KIND, resources)), None)
+def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]]) -> list[Machine]:
+    """Add each machine's VM settings. Raises CliError if a VM is not in the state."""
+    platform = next((module for module in _PLATFORMS if each_of(module.KIND, resources)), None)
     if platform is None:
-        raise CliError(f"{file} has none of {', '.join(each.KIND for each in _PLATFORMS)}: leave out --adopt")
-    found = [replace(each, virtual=platform.virtual(each, resources)) for each in machines]
-    if unknown := [each.name or each.source for each in found if each.virtual is None]:
+        raise CliError(f"{file} has none of {', '.join(module.KIND for module in _PLATFORMS)}; omit --adopt")
+    with_vms = [replace(machine, virtual=platform.virtual(machine, resources)) for machine in machines]
+    if unknown := [machine.name or machine.source for machine in with_vms if machine.virtual is None]:
         raise CliError(f"{file} has no {platform.KIND} with the name or address of {', '.join(unknown)}")
-    return found
+    return with_vms
 
 
-def _machines(resources: list[dict[str, Any]]) -> Iterator[Machine]:
+def _read_machines(resources: list[dict[str, Any]]) -> Iterator[Machine]:
     for resource in resources:
         for instance in resource["instances"] if resource["type"] == _APPLY else ():
             key = f"[{json.dumps(instance['index_key'])}]" if "index_key" in instance else ""
-            source, has = f"{_APPLY}.{resource['name']}{key}", instance["attributes"]
+            source, attributes = f"{_APPLY}.{resource['name']}{key}", instance["attributes"]
             try:
-                configuration = parse_configuration(has["machine_configuration"])
+                configuration = parse_configuration(attributes["machine_configuration"])
             except ConfigError as error:
                 raise CliError(f"{source}: {error}") from None
-            yield Machine(source, configuration, said_address=address(has["node"]))
+            yield Machine(source, configuration, said_address=address(attributes["node"]))

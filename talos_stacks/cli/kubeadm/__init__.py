@@ -1,10 +1,10 @@
-"""`talos-stacks kubeadm`: a running kubeadm cluster becomes a stack."""
+"""`talos-stacks kubeadm`: migrate a running kubeadm cluster to Talos."""
 
 from talos_stacks.cli.kubeadm import finish, importing, preflight, transcribe
 from talos_stacks.cli.options import Parsers, group
 
 _COMMANDS = (transcribe, preflight, importing, finish)
-_ABOUT = "Brings a running kubeadm cluster to Talos, machine by machine."
+_ABOUT = "Migrate a running kubeadm cluster to Talos, one node at a time."
 _EPILOG = """examples:
   talos-stacks kubeadm transcribe --kubeconfig admin.conf --name prod
   talos-stacks kubeadm preflight --kubeconfig admin.conf
@@ -14,5 +14,5 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the commands into the table."""
-    group(parsers, "kubeadm", _COMMANDS, summary="take over a kubeadm cluster", about=_ABOUT, epilog=_EPILOG)
+    """Register the command and its subcommands."""
+    group(parsers, "kubeadm", _COMMANDS, summary="migrate a kubeadm cluster to Talos", about=_ABOUT, epilog=_EPILOG)

@@ -1,4 +1,4 @@
-"""The end of a move, asked of the living cluster, and what of it the program does itself."""
+"""Inspect a migrated cluster for kubeadm's leftovers, and clean up those that are safe to remove."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -13,100 +13,103 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import etcd
 from talos_stacks.clients.talos.members import Etcd
 from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.findings import plural
 from talos_stacks.lifecycle.manifests.errors import why
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
 from talos_stacks.migration.kubeadm.preflight.token import TYPE
 
-_LOOK = Patience(timeout=15)
+_QUICK_PROBE = Patience(timeout=15)
 
 
 @dataclass(frozen=True)
 class Seen:
-    """``stops`` says why the move is not over. ``key`` is the fingerprint of the key of encryption at rest.
+    """The observed state of a cluster at the end of a migration."""
 
-    It is empty where there is none, and None where only some control planes have it.
-
-    ``is_plain``: there are Secrets that were written without it.
-    """
-
-    stops: tuple[str, ...]
+    blockers: tuple[str, ...]
+    """The reasons why the migration is not complete."""
     leftovers: Leftovers
     key: str | None
-    is_plain: bool
+    """The fingerprint of the encryption-at-rest key: empty without a key, None if the control planes disagree."""
+    has_unencrypted_secrets: bool
+    """Whether some Secrets may have been written before that key was in use."""
 
 
-async def look(found: Living) -> Seen:
-    """Ask etcd who its members are, and Kubernetes for what kubeadm may have left. Raises CliError and NotReady."""
-    planes = found.topology.controlplanes
-    async with _LOOK.fleet(found.credentials) as fleet:
-        members = Etcd.of(await etcd.views(fleet, planes))
-        machines = [Machine(plane.name, str(plane.address)) for plane in planes]
+async def look(context: Living) -> Seen:
+    """Query etcd for its members, and Kubernetes for kubeadm's leftovers. Raises CliError and NotReady."""
+    control_planes = context.topology.controlplanes
+    async with _QUICK_PROBE.fleet(context.credentials) as fleet:
+        members = Etcd.of(await etcd.views(fleet, control_planes))
+        machines = [Machine(node.name, str(node.address)) for node in control_planes]
         try:
-            api = await ready_api(fleet, machines, machines[-1], _LOOK)
-            lists = {path: await _listed(api, path) for path in (*KINDS, PROXY)}
+            api = await ready_api(fleet, machines, machines[-1], _QUICK_PROBE)
+            lists = {path: await _list_objects(api, path) for path in (*KINDS, PROXY)}
             namespace = await api.get(NAMESPACE)
         except KubernetesError as error:
             raise CliError(str(error)) from None
-    return _seen(found, members, lists, namespace)
+    return _evaluate(context, members, lists, namespace)
 
 
-async def _listed(api: Client, path: str) -> list[dict[str, Any]]:
+async def _list_objects(api: Client, path: str) -> list[dict[str, Any]]:
     if path != TOKENS:
         return list((await api.get(path))["items"])
-    # No other Secrets than kubeadm's are read.
+    # Read only kubeadm's own Secrets.
     selectors = (f"type={TYPE}", "metadata.name=kubeadm-certs")
-    return [each for selector in selectors for each in (await api.get(path, fieldSelector=selector))["items"]]
+    return [item for selector in selectors for item in (await api.get(path, fieldSelector=selector))["items"]]
 
 
-def _seen(found: Living, members: Etcd, lists: dict[str, list[dict[str, Any]]], namespace: dict[str, Any]) -> Seen:
-    known, topology = found.known, found.topology
-    assert known  # noqa: S101 - the state is read
-    rotated = topology.secrets.rotations.kubernetes and "kubernetes" not in known.rotating
-    token = known.bundle.bootstrap_token.partition(".")[0]
+def _evaluate(
+    context: Living, members: Etcd, lists: dict[str, list[dict[str, Any]]], namespace: dict[str, Any]
+) -> Seen:
+    stack_state, topology = context.known, context.topology
+    assert stack_state  # noqa: S101 - `finish` always reads the state
+    rotated = topology.secrets.rotations.kubernetes and "kubernetes" not in stack_state.rotating
+    token = stack_state.bundle.bootstrap_token.partition(".")[0]
     leftovers = Leftovers(lists, datetime.now(UTC), token, admits_old=not rotated)
-    names = {plane.name for plane in topology.controlplanes}
-    key = fingerprint(text for name, text in known.configurations.items() if name in names)
-    return Seen(tuple(_stops(found, members, leftovers)), leftovers, key, bool(key) and written_with(namespace) != key)
+    names = {node.name for node in topology.controlplanes}
+    key = fingerprint(text for name, text in stack_state.configurations.items() if name in names)
+    return Seen(
+        tuple(_find_blockers(context, members, leftovers)), leftovers, key, bool(key) and written_with(namespace) != key
+    )
 
 
-def _stops(found: Living, members: Etcd, leftovers: Leftovers) -> Iterator[str]:
-    move = found.topology.move
-    for node in move.later if move else ():
-        yield f"{node.name} has not joined yet: `kubeadm.upTo` is before it"
+def _find_blockers(context: Living, members: Etcd, leftovers: Leftovers) -> Iterator[str]:
+    migration = context.topology.migration
+    for node in migration.later if migration else ():
+        yield f"{node.name} has not joined yet, because it comes after `kubeadm.upTo`"
     for name in leftovers.machines:
-        yield f"the machine of the Node {name} does not run Talos"
-    for seat in members.strangers:
-        yield f"{seat.name} is a member of etcd, and no control plane of the stack"
+        yield f"Node {name} does not run Talos"
+    for membership in members.strangers:
+        yield f"{membership.name} is an etcd member, but not a control plane of the stack"
     if not members.seats:
-        yield "no control plane says who the members of etcd are"
-    if found.known and "token" in found.known.rotating:
-        yield "the bootstrap token is being rotated, and machines may join with the old one: `up` ends that"
+        yield "no control plane returned the etcd member list"
+    if context.known and "token" in context.known.rotating:
+        yield "the bootstrap token is being rotated, so nodes may still join with the old one; run `up` first"
 
 
-async def end(found: Living, seen: Seen) -> list[str]:
-    """Delete what nobody uses any more, then have Secrets encrypted that are not; return what was done."""
-    planes = [Machine(plane.name, str(plane.address)) for plane in found.topology.controlplanes]
-    patience = found.patience
-    said = []
-    async with patience.fleet(found.credentials) as fleet:
-        api = await ready_api(fleet, planes, planes[-1], patience)
+async def end(context: Living, progress: Seen) -> list[str]:
+    """Delete the unused leftovers, encrypt existing Secrets, and return one line per action."""
+    control_planes = [Machine(node.name, str(node.address)) for node in context.topology.controlplanes]
+    patience = context.patience
+    actions = []
+    async with patience.fleet(context.credentials) as fleet:
+        api = await ready_api(fleet, control_planes, control_planes[-1], patience)
         try:
-            for each in seen.leftovers.removable:
-                await _delete(api, each.path, each.uid)
-                said.append(f"{each} was deleted")
-            if seen.key and seen.is_plain:
-                said.append(f"{await write_anew(api, seen.key)} Secrets are encrypted")
+            for leftover in progress.leftovers.removable:
+                await _delete(api, leftover.path, leftover.uid)
+                actions.append(f"{leftover} was deleted")
+            if progress.key and progress.has_unencrypted_secrets:
+                actions.append(f"encrypted {plural(await write_anew(api, progress.key), 'Secret')}")
         except KubernetesError as error:
             reason = str(error) if error.status is None else why(error)
-            raise CliError("\n".join([f"stopped, and the same command goes on: {reason}", *said])) from None
-    return said
+            raise CliError("\n".join([f"stopped: {reason}; run the same command again to resume", *actions])) from None
+    return actions
 
 
 async def _delete(api: Client, path: str, uid: str) -> None:
     try:
         await api.delete(path, uid)
     except KubernetesError as error:
-        if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):  # it is gone, or another one by its name
+        if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):  # already deleted, or recreated since
             raise

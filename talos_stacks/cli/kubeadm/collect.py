@@ -1,4 +1,4 @@
-"""What a preflight asks of a living cluster: lists of the API, and the certificates that API servers show."""
+"""Collect the preflight's inputs from a running cluster: API objects and the API servers' certificates."""
 
 import asyncio
 from pathlib import Path
@@ -11,7 +11,7 @@ from talos_stacks.migration.kubeadm.static_pods import static_pods
 
 
 def living(kubeconfig: Path) -> tuple[Object, ...]:
-    """Ask for everything that a preflight looks at, and change nothing; raises CliError."""
+    """Read everything that the preflight checks, without changing anything. Raises CliError."""
     objects = from_cluster(kubeconfig, LISTS)
-    found = asyncio.run(https.certificates(pod.address for pod in static_pods(objects)))
-    return (*objects, *(shown(*each) for each in found.items()))
+    certificates = asyncio.run(https.certificates(pod.address for pod in static_pods(objects)))
+    return (*objects, *(shown(*entry) for entry in certificates.items()))

@@ -1,4 +1,4 @@
-"""Encryption at rest, when it is turned on for a cluster that has Secrets: they are written anew, once for each key."""
+"""Rewrite a cluster's existing Secrets after encryption at rest is enabled, once per key."""
 
 import hashlib
 from collections.abc import AsyncIterator, Iterable, Mapping
@@ -10,51 +10,51 @@ from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.encryption import IDENTITY, providers
 
 NAMESPACE = "/api/v1/namespaces/kube-system"
-_MARK = "talos-stacks.dev/secrets-encrypted-with"
-"""An annotation of kube-system: which key all Secrets were written with."""
+_KEY_ANNOTATION = "talos-stacks.dev/secrets-encrypted-with"
+"""The annotation on kube-system that records the key that all Secrets were written with."""
 
 
 def fingerprint(configurations: Iterable[str]) -> str | None:
-    """Return that of the keys that control planes encrypt with; empty where none has any, None where some have."""
-    found = {_key(text) for text in configurations}
-    if len(found) > 1:
+    """Return the fingerprint of the control planes' encryption keys: "" if none has a key, None if they disagree."""
+    keys = {_encryption_key(text) for text in configurations}
+    if len(keys) > 1:
         return None
-    return "".join(hashlib.sha256(key.encode()).hexdigest()[:16] for key in found if key)
+    return "".join(hashlib.sha256(key.encode()).hexdigest()[:16] for key in keys if key)
 
 
-def _key(configuration: str) -> str:
-    found = parse_configuration(configuration)
-    if providers(found)[0] == IDENTITY:
+def _encryption_key(configuration: str) -> str:
+    parsed = parse_configuration(configuration)
+    if providers(parsed)[0] == IDENTITY:
         return ""
-    return "\0".join(filter(None, (found.find("cluster", key) for key in ENCRYPTION_KEYS)))
+    return "\0".join(filter(None, (parsed.find("cluster", key) for key in ENCRYPTION_KEYS)))
 
 
 def written_with(namespace: Mapping[str, Any]) -> str:
-    """Return the fingerprint of the key that all Secrets were written with; empty where that was never done."""
-    return str((namespace["metadata"].get("annotations") or {}).get(_MARK, ""))
+    """Return the fingerprint of the key that all Secrets were written with, or "" if they were never rewritten."""
+    return str((namespace["metadata"].get("annotations") or {}).get(_KEY_ANNOTATION, ""))
 
 
 async def write_anew(api: Client, key: str) -> int:
-    """Have every Secret encrypted with the key that API servers write with now, and note that; return how many.
+    """Rewrite every Secret with the current key, record the key's fingerprint, and return the number of Secrets.
 
-    An API server writes an object that does not change only where it is stored otherwise than it would be now, so this
-    can be done again and again. Raises KubernetesError at the first that is refused.
+    This is safe to repeat, because the API server rewrites an unchanged object only if its stored form is outdated.
+    Raises KubernetesError at the first Secret that is rejected.
     """
-    paths = [path async for path in _secrets(api)]
+    paths = [path async for path in _secret_paths(api)]
     for path in paths:
         with unless_not_found():
             await api.merge(path, {})
-    await api.merge(NAMESPACE, {"metadata": {"annotations": {_MARK: key}}})
+    await api.merge(NAMESPACE, {"metadata": {"annotations": {_KEY_ANNOTATION: key}}})
     return len(paths)
 
 
-async def _secrets(api: Client) -> AsyncIterator[str]:
+async def _secret_paths(api: Client) -> AsyncIterator[str]:
     """Yield the path of every Secret."""
     query = {"limit": "500"}
     while True:
         page = await api.get("/api/v1/secrets", **query)
-        for each in page["items"]:
-            yield f"/api/v1/namespaces/{each['metadata']['namespace']}/secrets/{each['metadata']['name']}"
-        if not (more := page["metadata"].get("continue")):
+        for secret in page["items"]:
+            yield f"/api/v1/namespaces/{secret['metadata']['namespace']}/secrets/{secret['metadata']['name']}"
+        if not (token := page["metadata"].get("continue")):
             return
-        query["continue"] = more
+        query["continue"] = token

@@ -1,4 +1,4 @@
-"""Copies of a kubeadm cluster's keys on this side: known by what they open, and told by their paths alone."""
+"""Find local copies of a kubeadm cluster's keys by their content. Only their paths are reported."""
 
 import os
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,45 +12,49 @@ from talos_stacks.machinery.identity import end_of
 from talos_stacks.machinery.pem import converted_key, read_key
 
 _KEYS: Mapping[str, str] = {
-    "k8s": "the key of the CA of Kubernetes",
-    "k8s_aggregator": "the key of the CA of the aggregator",
-    "etcd": "the key of the CA of etcd",
-    "k8s_service_account": "the key of service accounts",
+    "k8s": "the Kubernetes CA key",
+    "k8s_aggregator": "the aggregator CA key",
+    "etcd": "the etcd CA key",
+    "k8s_service_account": "the service account key",
 }
-_ENDINGS = (".key", ".conf")
-"""Of kubeadm's files that have keys."""
+_SUFFIXES = (".key", ".conf")
+"""The suffixes of kubeadm's files that contain keys."""
 
 
 def copies(folders: Sequence[Path], bundle: Bundle) -> Iterator[tuple[Path, str]]:
-    """Yield each file below the folders with a key that the cluster still knows, and what that is.
+    """Yield each file under the folders that has a key that the cluster still trusts, with a description.
 
-    Folders whose names begin with a dot are left out.
+    Hidden directories are skipped.
     """
-    known = [(read_key(getattr(bundle, name).key).public_key(), what) for name, what in _KEYS.items()]
-    for path in dict.fromkeys(each for folder in folders for each in _files(folder)):
+    trusted = [(read_key(getattr(bundle, name).key).public_key(), label) for name, label in _KEYS.items()]
+    for path in dict.fromkeys(file for folder in folders for file in _candidate_files(folder)):
         text = path.read_text(errors="replace")
         try:
             key = None if path.suffix == ".conf" else read_key(converted_key(text)).public_key()
-        except ValueError:  # one of something else
+        except ValueError:  # some other kind of file
             continue
-        if said := next((what for each, what in known if each == key), "") if key else _client(text, bundle):
-            yield path, said
+        if (
+            description := next((label for public_key, label in trusted if public_key == key), "")
+            if key
+            else _describe_kubeconfig(text, bundle)
+        ):
+            yield path, description
 
 
-def _files(folder: Path) -> Iterator[Path]:
+def _candidate_files(folder: Path) -> Iterator[Path]:
     for root, folders, names in os.walk(folder):
         folders[:] = sorted(name for name in folders if not name.startswith("."))
-        paths = (Path(root, name) for name in sorted(names) if name.endswith(_ENDINGS))
-        yield from (path for path in paths if path.is_file())  # and no link to nowhere
+        paths = (Path(root, name) for name in sorted(names) if name.endswith(_SUFFIXES))
+        yield from (path for path in paths if path.is_file())  # excludes broken symlinks
 
 
-def _client(text: str, bundle: Bundle) -> str:
-    """Say what a kubeconfig is, where it is one of this cluster whose certificate has not ended."""
+def _describe_kubeconfig(text: str, bundle: Bundle) -> str:
+    """Describe a kubeconfig if it is for this cluster and has not expired. Otherwise return an empty string."""
     try:
         identity = Identity.of(text)
-        end = end_of(identity.crt.decode())
+        expiry = end_of(identity.crt.decode())
     except (CredentialsError, ValueError):
         return ""
-    if identity.ca.strip() != bundle.k8s.crt.strip().encode() or end < datetime.now(UTC):
+    if identity.ca.strip() != bundle.k8s.crt.strip().encode() or expiry < datetime.now(UTC):
         return ""
-    return f"a kubeconfig that opens the cluster until {end:%Y-%m-%d}"
+    return f"a kubeconfig that gives access to the cluster until {expiry:%Y-%m-%d}"

@@ -1,4 +1,4 @@
-"""`talos-stacks kubeadm preflight`: whether a running cluster can begin to move."""
+"""`talos-stacks kubeadm preflight`: check whether a kubeadm cluster is ready to migrate."""
 
 import argparse
 import sys
@@ -9,9 +9,9 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.kubeadm.collect import living
-from talos_stacks.cli.kubeadm.reading import STDIN, from_files
-from talos_stacks.cli.kubeadm.transcribe import DEFAULT_TALOS, plain, version, waiver
-from talos_stacks.cli.options import Parsers, output_option
+from talos_stacks.cli.kubeadm.options import add_shared_options, finding_json, read_objects
+from talos_stacks.cli.kubeadm.reading import STDIN
+from talos_stacks.cli.options import Parsers, command, output_option
 from talos_stacks.cli.terminal import paint, say, say_json, tell
 from talos_stacks.cli.texts import text_in
 from talos_stacks.cli.write_files import put
@@ -27,7 +27,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     read_token,
 )
 
-_FOUND = 2
+_EXIT_FINDINGS = 2
 _EVIDENCE = r"""
   echo 'kind: NodeEvidence'
   echo "node: $(hostname)"
@@ -49,129 +49,112 @@ _EVIDENCE = r"""
       echo 'v2store: |' && etcdutl check v2store --data-dir "$copy" 2>&1 | sed 's/^/  /'
   fi
 """
-_ABOUT = f"""Says what stands in the way of Talos machines in a kubeadm cluster, each with its place and its cure. The
-cluster is only asked. There are three kinds: what stops the move, what is unknown for want of evidence, and warnings.
-Of files, a kind of which nothing was handed in is unknown.
+_ABOUT = f"""Check whether Talos nodes can join a kubeadm cluster, without changing it. Each finding has its location,
+its fix and its check id. A finding is a blocker, a warning, or unknown if there is no evidence for the
+check. When reading files, any kind of object that is in none of them counts as unknown. `up` does not
+migrate the first node while there are blockers or unknowns.
 
-What is right as it is can be waived with a reason, by the id in brackets, or for one object alone: ID@OBJECT.
+To accept a finding, waive its check with a reason: ID=REASON, or ID@OBJECT=REASON for one object.
 
-What only machines know is handed in as files. Save this as evidence.sh, and run it as root:
+--write generates manifests that fix findings: an identity for health probes, Cilium values for the mixed
+cluster and, with --token, the bootstrap token's Secret, valid for 30 days. Nothing is applied.
+
+Clocks, open ports and etcd v2 data can only be checked on the machines. Save this script as evidence.sh,
+run it as root, and pass its output as input files:
 {_EVIDENCE}
-On each control plane, with the address of a machine where Talos's will be: bash evidence.sh 10.0.0.31 > cp-1.yaml
-There, on any Linux, with the addresses of all of kubeadm's: bash evidence.sh 10.0.0.11 10.0.0.21 > beside.yaml
-For etcd 3.5, etcdutl of the newest 3.5 must be on PATH; it reads a copy."""
+On each control plane, with an address in the Talos nodes' network:  bash evidence.sh 10.0.0.31 > cp-1.yaml
+On a Linux host in that network, with all kubeadm node addresses:  bash evidence.sh 10.0.0.11 10.0.0.21 > new.yaml
+For etcd 3.5, the latest etcdutl 3.5 must be on PATH. It works on a copy of the data."""
 _EPILOG = """examples:
   talos-stacks kubeadm preflight --kubeconfig admin.conf evidence/
   talos-stacks kubeadm preflight kubeadm.yaml manifests/ addons/ apiserver.crt
   talos-stacks kubeadm preflight --kubeconfig admin.conf --waive 'endpoint-health=HAProxy checks TCP'
-  talos-stacks kubeadm preflight --kubeconfig admin.conf --token token.txt --write cures
+  talos-stacks kubeadm preflight --kubeconfig admin.conf --token token.txt --write fixes
   talos-stacks kubeadm preflight --list
 
 exit codes:
-  0  the first machine may move; there may be warnings
-  1  an error: nothing was checked, and stderr says why
-  2  something stops the move, or is unknown"""
+  0  the first node can be migrated; there may be warnings
+  1  error; nothing was checked, see stderr
+  2  there are blockers or unknowns"""
 _TITLES = {
-    Severity.STOP: ("stops the move", "red"),
+    Severity.STOP: ("blockers", "red"),
     Severity.UNKNOWN: ("unknown", "red"),
     Severity.WARNING: ("warnings", "yellow"),
 }
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = parsers.add_parser(
-        "preflight",
-        help="say what stands in the way of a move",
-        description=_ABOUT.replace("%", "%%"),
-        epilog=_EPILOG,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
-    parser.set_defaults(run=run)
-    parser.add_argument("sources", metavar="FILE", nargs="*", help=f"a file, a folder, or {STDIN} for standard input")
-    parser.add_argument("--kubeconfig", type=Path, metavar="FILE", help="ask the cluster too, with this kubeconfig")
+    """Register the command."""
+    summary = "check whether the cluster is ready to migrate"
+    parser = command(parsers, "preflight", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    add_shared_options(parser, waiver="ID", waiver_help="accept the findings of this check")
     parser.add_argument(
-        "--talos",
-        type=version,
-        default=DEFAULT_TALOS,
-        metavar="VERSION",
-        help=f"what is to run (default: {DEFAULT_TALOS})",
+        "--token", metavar="FILE", help=f"a file with the stack's bootstrap token, or {STDIN} for standard input"
     )
-    parser.add_argument(
-        "--waive", type=waiver, metavar="ID=REASON", action="append", default=[], help="accept this; repeatable"
-    )
-    parser.add_argument(
-        "--token", metavar="FILE", help=f"the bootstrap token of the stack, in a file, or {STDIN} for standard input"
-    )
-    parser.add_argument("--write", type=Path, metavar="DIR", help="write the manifests that cure")
-    parser.add_argument("--force", action="store_true", help="replace files that are there and differ")
-    parser.add_argument("--list", action="store_true", help="list the checks, with the ids that --waive names")
+    parser.add_argument("--write", type=Path, metavar="DIR", help="write manifests that fix findings to this directory")
+    parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use with --waive")
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Read, check, say what was found, and write what cures it."""
+    """Run the checks, write the fixes if requested, and print the report."""
     if options.list:
-        return _rules(options.output)
-    if not options.sources and options.kubeconfig is None:
-        raise CliError("there is nothing to read: name files, or the cluster with --kubeconfig")
-    token = _token(options)
-    objects = from_files(options.sources)
-    if options.kubeconfig is not None:
-        objects = (*living(options.kubeconfig), *objects)
+        return _list_checks(options.output)
+    token = _read_token_option(options)
+    objects = read_objects(options, living)
     plan = Plan(options.talos, datetime.now(UTC), token[0] if token else "")
     report = preflight(objects, plan, dict(options.waive))
     if options.write is not None:
         files = cures(Cluster(objects, plan), token)
         put(files, options.write, force=options.force, private={TOKEN_FILE})
-        tell(f"wrote {', '.join(files)} to {options.write}; read them, then apply them")
+        tell(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
     if options.output == "json":
-        say_json(_plain(report))
+        say_json(_to_json(report))
     else:
         for line in lines(report):
             say(line)
-    return 0 if report.is_clean else _FOUND
+    return 0 if report.is_clean else _EXIT_FINDINGS
 
 
-def _token(options: argparse.Namespace) -> tuple[str, str] | None:
+def _read_token_option(options: argparse.Namespace) -> tuple[str, str] | None:
     if options.token is None:
         return None
     if options.token == STDIN and STDIN in options.sources:
-        raise CliError("standard input can be the token or a file, not both")
+        raise CliError("standard input can provide the token or a file, not both")
     text = sys.stdin.read() if options.token == STDIN else text_in(Path(options.token))
-    found = read_token(text)
-    if found is None:
-        raise CliError("--token holds no bootstrap token: six characters, a dot, and sixteen more")
-    return found
+    token = read_token(text)
+    if token is None:
+        raise CliError("--token does not contain a bootstrap token, which is six characters, a dot and sixteen more")
+    return token
 
 
 def lines(report: Report) -> Iterator[str]:
-    """Yield the report as people read it."""
-    for severity, (title, colour) in _TITLES.items():
-        if found := report.of(severity):
-            yield f"{paint(title, colour)}: {len(found)}"
-            yield from (f"  {each}" for each in found)
+    """Yield the report as text."""
+    for severity, (title, color) in _TITLES.items():
+        if problems := report.of(severity):
+            yield f"{paint(title, color)}: {len(problems)}"
+            yield from (f"  {problem}" for problem in problems)
     if report.waived:
         yield f"{paint('waived', 'yellow')}: {len(report.waived)}"
-        yield from (f"  {each}" for each in report.waived)
+        yield from (f"  {problem}" for problem in report.waived)
     if report.is_clean:
-        yield paint("nothing stands in the way of the first machine", "green")
+        yield paint("the first node can be migrated", "green")
 
 
-def _plain(report: Report) -> dict[str, Any]:
-    found = [
-        {"severity": str(each.severity), "about": each.about or None, **plain(each.finding)} for each in report.problems
+def _to_json(report: Report) -> dict[str, Any]:
+    problems = [
+        {"severity": str(problem.severity), "about": problem.about or None, **finding_json(problem.finding)}
+        for problem in report.problems
     ]
-    waived = [{**plain(each.finding), "reason": each.reason} for each in report.waived]
-    return {"clean": report.is_clean, "findings": found, "waived": waived}
+    waived = [{**finding_json(waiver.finding), "reason": waiver.reason} for waiver in report.waived]
+    return {"clean": report.is_clean, "findings": problems, "waived": waived}
 
 
-def _rules(output: str) -> int:
+def _list_checks(output: str) -> int:
     if output == "json":
-        say_json([{"check": name, "says": each.says} for name, each in CHECKS.items()])
+        say_json([{"check": name, "says": check.says} for name, check in CHECKS.items()])
         return 0
-    widest = max(map(len, CHECKS))
-    for name, each in CHECKS.items():
-        say(f"{paint(name.ljust(widest), 'bold')}  {each.says}")
+    width = max(map(len, CHECKS))
+    for name, check in CHECKS.items():
+        say(f"{paint(name.ljust(width), 'bold')}  {check.says}")
     return 0

@@ -1,4 +1,4 @@
-"""What there is of a kubeadm cluster, read for the pure room: files, and the living API, which is only asked."""
+"""Read a kubeadm cluster's objects from files or from its API, for the I/O-free migration package."""
 
 import asyncio
 import sys
@@ -17,12 +17,12 @@ from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts
 
 STDIN = "-"
-_ENDINGS = {".yaml", ".yml", ".json"}
-_KUBECONFIG = "take a copy of /etc/kubernetes/admin.conf, or what `kubectl config view --flatten --minify` prints"
+_SUFFIXES = {".yaml", ".yml", ".json"}
+_KUBECONFIG_HINT = "use a copy of /etc/kubernetes/admin.conf, or the output of `kubectl config view --flatten --minify`"
 
 
 def from_files(sources: Sequence[str]) -> tuple[Object, ...]:
-    """Read files, the YAML and JSON below folders, and standard input; raises CliError and FindingsError."""
+    """Read files, the YAML and JSON files under directories, and standard input. Raises CliError and FindingsError."""
     texts: dict[str, str] = {}
     for source in sources:
         if source == STDIN:
@@ -34,20 +34,21 @@ def from_files(sources: Sequence[str]) -> tuple[Object, ...]:
 
 def _files(source: Path) -> Iterator[Path]:
     if source.is_dir():
-        yield from sorted(path for path in source.rglob("*") if path.suffix in _ENDINGS and path.is_file())
+        yield from sorted(path for path in source.rglob("*") if path.suffix in _SUFFIXES and path.is_file())
     elif source.is_file():
         yield source
     else:
-        raise CliError(f"{source} is not there")
+        raise CliError(f"{source} does not exist")
 
 
 def from_cluster(kubeconfig: Path, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
-    """Ask the API for kubeadm's ConfigMaps, the Nodes and the static pods; raises CliError.
+    """Read kubeadm's ConfigMaps, the Nodes and the static pods from the API. Raises CliError.
 
-    ``lists`` are queries by the paths of more lists, of which an object says that they were read, be they empty.
+    ``lists`` maps the paths of further lists to their query parameters. The result records each list that was read,
+    even an empty one.
     """
     try:
-        return asyncio.run(_look(_client(kubeconfig), lists))
+        return asyncio.run(_query(_client(kubeconfig), lists))
     except KubernetesError as error:
         raise CliError(str(error)) from None
 
@@ -55,19 +56,19 @@ def from_cluster(kubeconfig: Path, lists: Mapping[str, Mapping[str, str]]) -> tu
 def _client(kubeconfig: Path) -> Client:
     text = text_in(kubeconfig)
     try:
-        return Client(_server(text), Identity.of(text).context())
+        return Client(_server_url(text), Identity.of(text).context())
     except (CredentialsError, ConfigError, LookupError, TypeError, ValueError):
-        raise CliError(f"{kubeconfig} has no CA and client certificate in it; {_KUBECONFIG}") from None
+        raise CliError(f"{kubeconfig} has no embedded CA and client certificate; {_KUBECONFIG_HINT}") from None
 
 
-def _server(kubeconfig: str) -> str:
-    """Return the URL of the current context."""
-    (found,) = load(kubeconfig)
-    contexts, clusters = ({each["name"]: each for each in found[key]} for key in ("contexts", "clusters"))
-    name = contexts[found["current-context"]]["context"]["cluster"]
+def _server_url(kubeconfig: str) -> str:
+    """Return the API server URL of the current context."""
+    (config,) = load(kubeconfig)
+    contexts, clusters = ({entry["name"]: entry for entry in config[key]} for key in ("contexts", "clusters"))
+    name = contexts[config["current-context"]]["context"]["cluster"]
     return str(clusters[name]["cluster"]["server"])
 
 
-async def _look(client: Client, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
+async def _query(client: Client, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
     async with client:
         return tuple(from_api(await read(client, lists, tell)))

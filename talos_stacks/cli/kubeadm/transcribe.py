@@ -1,38 +1,42 @@
-"""`talos-stacks kubeadm transcribe`: a running cluster becomes a stack file and patches."""
+"""`talos-stacks kubeadm transcribe`: convert a kubeadm cluster's configuration to a stack file and patches."""
 
 import argparse
-import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.kubeadm.reading import STDIN, from_cluster, from_files
-from talos_stacks.cli.options import Parsers, output_option
+from talos_stacks.cli.kubeadm.options import (
+    add_shared_options,
+    finding_json,
+    location_json,
+    parse_stack_name,
+    read_objects,
+)
+from talos_stacks.cli.kubeadm.reading import from_cluster
+from talos_stacks.cli.options import Parsers, command, output_option
 from talos_stacks.cli.terminal import paint, say, say_json, tell
 from talos_stacks.cli.write_files import write
-from talos_stacks.findings import Finding, Place, written
+from talos_stacks.findings import plural
 from talos_stacks.migration.kubeadm.cni import LISTS
 from talos_stacks.migration.kubeadm.conversion_report import Line
 from talos_stacks.migration.kubeadm.convert import Transcription, transcribe
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.types import LABEL
-from talos_stacks.versions import Version, read_version
 
-DEFAULT_TALOS = "v1.13.9"
-"""What machines become where nobody says it: the etcd 3.7 of Talos 1.14 joins no cluster of an older kubeadm."""
-_FOUND = 2
-_ABOUT = """Reads how a kubeadm cluster is set up, and writes a stack file and patches with which Talos machines fit in.
-The cluster is only asked. What there is to read, as files, as folders of them, or from the API:
+_EXIT_FINDINGS = 2
+_ABOUT = """Convert a kubeadm cluster's configuration to a stack file and patches, so that Talos nodes can join it.
+The cluster is not changed. These are read from files, directories or the API:
 
-  ClusterConfiguration (v1beta3, v1beta4), KubeletConfiguration, KubeProxyConfiguration, CoreDNS's Corefile;
-  the static pods, of /etc/kubernetes/manifests: what somebody has edited there is found and carried over;
-  Nodes, with their addresses, labels and taints;
-  the DaemonSet of the CNI, and Calico's IPPools, for the ports that it needs;
-  the files that the API server is told of: audit policy, admission, encryption at rest.
+  - ClusterConfiguration (v1beta3, v1beta4), KubeletConfiguration, KubeProxyConfiguration, the Corefile
+  - the static pods in /etc/kubernetes/manifests; manual edits are detected and carried over
+  - Nodes, with their addresses, labels and taints
+  - the CNI's DaemonSet and Calico's IPPools, for the ports that the CNI needs
+  - the API server's audit policy, admission and encryption files, which must be passed as files
 
-It says what is carried over, what changes and why, and what cannot be carried. That is refused, all at once; what ends
-with a name in brackets can be left out with a reason. Nothing is written while something is refused."""
+The report lists what is carried over, what changes and why, and what is not supported. Nothing is written
+while anything is unsupported. An item that ends with a name in brackets can be left out with --waive.
+
+Values that you must provide are marked `fill in` in the stack file, and `check` lists them. Even with
+--force, a stack file that contains more than the cluster, such as secrets, is never overwritten."""
 _EPILOG = """examples:
   talos-stacks kubeadm transcribe --kubeconfig admin.conf --name prod
   talos-stacks kubeadm transcribe --kubeconfig admin.conf audit-policy.yaml --name prod --out .
@@ -40,125 +44,71 @@ _EPILOG = """examples:
   talos-stacks kubeadm transcribe kubeadm.yaml --name prod --waive 'etcd.extraEnvs.GOGC=not needed'
 
 exit codes:
-  0  everything has its place
-  1  an error, which stderr explains
-  2  something cannot be carried over: nothing was written"""
+  0  everything is carried over or waived
+  1  error; see stderr
+  2  something is not supported; nothing was written"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = parsers.add_parser(
-        "transcribe",
-        help="write the stack of a running cluster",
-        description=_ABOUT,
-        epilog=_EPILOG,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-        allow_abbrev=False,
-    )
-    parser.set_defaults(run=run)
-    parser.add_argument("sources", metavar="FILE", nargs="*", help=f"a file, a folder, or {STDIN} for standard input")
-    parser.add_argument("--kubeconfig", type=Path, metavar="FILE", help="ask the cluster too, with this kubeconfig")
-    parser.add_argument("--name", type=stack_name, required=True, metavar="NAME", help="the name of the stack")
+    """Register the command."""
+    summary = "convert the configuration to a stack file and patches"
+    parser = command(parsers, "transcribe", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
     parser.add_argument(
-        "--talos",
-        type=version,
-        default=DEFAULT_TALOS,
-        metavar="VERSION",
-        help=f"what is to run (default: {DEFAULT_TALOS})",
+        "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
     )
     parser.add_argument(
-        "--platform", choices=tuple(PLATFORMS), help="what the machines run on (default: you fill it in)"
+        "--platform",
+        choices=tuple(PLATFORMS),
+        help="the platform of the Talos nodes (default: left for you to fill in)",
     )
-    parser.add_argument(
-        "--waive", type=waiver, metavar="NAME=REASON", action="append", default=[], help="leave this out; repeatable"
-    )
-    parser.add_argument("--out", type=Path, metavar="DIR", help="the checkout to write to (default: write nothing)")
-    parser.add_argument("--force", action="store_true", help="replace files that are there and differ")
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
+    add_shared_options(parser, waiver="NAME", waiver_help="leave out this unsupported setting")
     output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
-    """Read, transcribe, say what became of everything, and write it."""
-    if not options.sources and options.kubeconfig is None:
-        raise CliError("there is nothing to read: name files, or the cluster with --kubeconfig")
-    objects = from_files(options.sources)
-    if options.kubeconfig is not None:
-        objects = (*from_cluster(options.kubeconfig, LISTS), *objects)
-    found = transcribe(objects, options.name, options.talos, options.platform, dict(options.waive))
+    """Convert the configuration, write the files, and print the report."""
+    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, LISTS))
+    conversion = transcribe(objects, options.name, options.talos, options.platform, dict(options.waive))
     if options.out is not None:
-        write(options.name, found.files, options.out, force=options.force)
+        write(options.name, conversion.files, options.out, force=options.force)
     if options.output == "json":
-        say_json(_plain(options.name, found))
+        say_json(_to_json(options.name, conversion))
     else:
-        for line in lines(found):
+        for line in lines(conversion):
             say(line)
-    if options.out is not None and found.files:
-        tell(f"wrote {len(found.files)} files to {options.out}; next: `talos-stacks check --stack {options.name}`")
-    return _FOUND if found.refused else 0
+    if options.out is not None and conversion.files:
+        tell(
+            f"wrote {plural(len(conversion.files), 'file')} to {options.out};"
+            f" next: `talos-stacks check --stack {options.name}`"
+        )
+    return _EXIT_FINDINGS if conversion.refused else 0
 
 
-def lines(found: Transcription) -> Iterator[str]:
-    """Yield the lists as people read them."""
-    lists: tuple[tuple[str, str, Sequence[object]], ...] = (
-        ("carried over", "green", found.carried),
-        ("changed, and why", "yellow", found.changed),
-        ("left out on purpose", "yellow", found.waived),
-        ("cannot be carried", "red", found.refused),
+def lines(conversion: Transcription) -> Iterator[str]:
+    """Yield the report as text."""
+    sections: tuple[tuple[str, str, Sequence[object]], ...] = (
+        ("carried over", "green", conversion.carried),
+        ("changed", "yellow", conversion.changed),
+        ("waived", "yellow", conversion.waived),
+        ("not supported", "red", conversion.refused),
     )
-    for title, colour, entries in lists:
+    for title, color, entries in sections:
         if entries:
-            yield f"{paint(title, colour)}: {len(entries)}"
+            yield f"{paint(title, color)}: {len(entries)}"
             yield from (f"  {entry}" for entry in entries)
 
 
-def _plain(name: str, found: Transcription) -> dict[str, Any]:
+def _to_json(name: str, conversion: Transcription) -> dict[str, Any]:
     return {
         "stack": name,
-        "carried": [{**_line(line), "to": line.says} for line in found.carried],
-        "changed": [{**_line(line), "why": line.says} for line in found.changed],
-        "waived": [{**plain(waived.finding), "reason": waived.reason} for waived in found.waived],
-        "refused": [plain(finding) for finding in found.refused],
-        "files": dict(found.files),
+        "carried": [{**_line_json(line), "to": line.says} for line in conversion.carried],
+        "changed": [{**_line_json(line), "why": line.says} for line in conversion.changed],
+        "waived": [{**finding_json(waived.finding), "reason": waived.reason} for waived in conversion.waived],
+        "refused": [finding_json(finding) for finding in conversion.refused],
+        "files": dict(conversion.files),
     }
 
 
-def _line(line: Line) -> dict[str, Any]:
-    return {**_place(line.place), "value": line.value or None}
-
-
-def plain(finding: Finding) -> dict[str, Any]:
-    """A finding for programs."""
-    return {
-        "check": finding.check or None,
-        **_place(finding.place),
-        "value": finding.value or None,
-        "message": finding.message,
-        "cure": finding.cure,
-    }
-
-
-def _place(place: Place) -> dict[str, Any]:
-    return {"file": place.file or None, "line": place.line, "path": written(place.path) or None}
-
-
-def stack_name(text: str) -> str:
-    """Read the name of a stack that an option gives."""
-    if not re.fullmatch(LABEL, text):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a name: use lower-case letters, digits and hyphens")
-    return text
-
-
-def version(text: str) -> Version:
-    """Read a version that an option gives."""
-    found = read_version(text)
-    if found is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a version: write it as v1.13.9")
-    return found
-
-
-def waiver(text: str) -> tuple[str, str]:
-    """Read what is accepted, and why."""
-    name, _, reason = text.partition("=")
-    if not name or not reason.strip():
-        raise argparse.ArgumentTypeError(f"{text!r} has no reason: write it as NAME=REASON")
-    return name, reason.strip()
+def _line_json(line: Line) -> dict[str, Any]:
+    return {**location_json(line.place), "value": line.value or None}

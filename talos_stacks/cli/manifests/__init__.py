@@ -1,15 +1,15 @@
-"""`talos-stacks manifests`: the charts of a stack, as the files that previews and machines use."""
+"""`talos-stacks manifests`: render a stack's Helm charts to files that previews and nodes use."""
 
 from talos_stacks.cli.manifests import update
 from talos_stacks.cli.options import Parsers, group
 
 _COMMANDS = (update,)
-_ABOUT = "Looks after the manifests that control planes make in Kubernetes."
+_ABOUT = "Manage the manifests that the control planes apply to Kubernetes."
 _EPILOG = """examples:
   talos-stacks manifests update --stack staging
   talos-stacks manifests update --help"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the commands into the table."""
-    group(parsers, "manifests", _COMMANDS, summary="render the charts of a stack", about=_ABOUT, epilog=_EPILOG)
+    """Register the command and its subcommands."""
+    group(parsers, "manifests", _COMMANDS, summary="render a stack's Helm charts", about=_ABOUT, epilog=_EPILOG)

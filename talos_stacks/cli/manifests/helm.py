@@ -1,4 +1,4 @@
-"""helm as a process: it fetches a chart and renders it. It gets placeholders, never a secret."""
+"""Run Helm to fetch and render charts. Helm only ever receives placeholders, never a secret."""
 
 import hashlib
 import json
@@ -13,52 +13,52 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.manifests import Chart
 
 ZONES = ("Etc/GMT+12", "Pacific/Kiritimati")
-"""Two time zones in which it is never the same day: a date in a rendering differs."""
+"""Two time zones that never share a date, so that a date in a chart differs between two renderings."""
 
 
 class HelmError(Exception):
-    """What helm says where it fails."""
+    """Helm failed. The message is its stderr."""
 
 
 @dataclass(frozen=True)
 class Helm:
-    """The program, and a folder of its own for what it fetches and reads."""
+    """The Helm executable, and a scratch folder for its downloads, cache and values."""
 
     program: Path
     folder: Path
 
     def pull(self, name: str, chart: Chart) -> Path:
-        """Fetch the archive of a chart."""
-        place = self.folder / name
-        place.mkdir()
+        """Download a chart and return the path of its archive."""
+        destination = self.folder / name
+        destination.mkdir()
         if chart.repository.startswith("oci:"):
-            where = [f"{chart.repository}/{chart.chart or name}"]
+            source = [f"{chart.repository}/{chart.chart or name}"]
         else:
-            where = [chart.chart or name, "--repo", chart.repository]
-        self._run("pull", *where, "--version", chart.version, "--destination", str(place))
-        (archive,) = place.glob("*.tgz")
+            source = [chart.chart or name, "--repo", chart.repository]
+        self._run("pull", *source, "--version", chart.version, "--destination", str(destination))
+        (archive,) = destination.glob("*.tgz")
         return archive
 
-    def render(self, archive: Path, name: str, topology: Topology, zone: str) -> str:
-        """Render a chart as for a new release, without asking any cluster."""
+    def render(self, archive: Path, name: str, topology: Topology, time_zone: str) -> str:
+        """Render a chart as a new release, without contacting a cluster."""
         chart = topology.manifests.charts[name]
         values = archive.with_name("values.json")
         values.write_text(json.dumps(with_placeholders(chart.values), default=str), encoding="utf-8")
-        known = [f"--api-versions={each}" for each in chart.api_versions]
-        version = f"{topology.versions.kubernetes.contract}.0"  # a patch of Kubernetes changes no manifest
-        given = ["--namespace", chart.namespace, "--values", str(values), "--kube-version", version, *known]
-        return self._run("template", name, str(archive), "--include-crds", "--skip-tests", *given, zone=zone)
+        api_flags = [f"--api-versions={api_version}" for api_version in chart.api_versions]
+        version = f"{topology.versions.kubernetes.contract}.0"  # a Kubernetes patch release does not change manifests
+        flags = ["--namespace", chart.namespace, "--values", str(values), "--kube-version", version, *api_flags]
+        return self._run("template", name, str(archive), "--include-crds", "--skip-tests", *flags, time_zone=time_zone)
 
-    def _run(self, *arguments: str, zone: str = "UTC") -> str:
-        environment = os.environ | {"HELM_CACHE_HOME": str(self.folder / "cache"), "TZ": zone}
-        ended = subprocess.run(
+    def _run(self, *arguments: str, time_zone: str = "UTC") -> str:
+        environment = os.environ | {"HELM_CACHE_HOME": str(self.folder / "cache"), "TZ": time_zone}
+        result = subprocess.run(
             [self.program, *arguments], env=environment, capture_output=True, text=True, encoding="utf-8", check=False
         )
-        if ended.returncode:
-            raise HelmError(shown(" ".join(ended.stderr.split())).removeprefix("Error: "))
-        return ended.stdout
+        if result.returncode:
+            raise HelmError(shown(" ".join(result.stderr.split())).removeprefix("Error: "))
+        return result.stdout
 
 
 def digest_of(archive: Path) -> str:
-    """Return the digest of an archive as the stack file has it."""
+    """Return an archive's digest in the stack file's format."""
     return f"sha256:{hashlib.sha256(archive.read_bytes()).hexdigest()}"

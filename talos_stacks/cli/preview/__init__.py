@@ -1,52 +1,59 @@
-"""`talos-stacks preview`: what the next `up` does to which machine, for people and for merge requests."""
+"""`talos-stacks preview`: summarize what the next `up` will do to each node, as text, Markdown or JSON."""
 
 import argparse
 
 from talos_stacks.cli import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, one, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, output_option, stack_option
 from talos_stacks.cli.preview import engine, markdown, plain, text
 from talos_stacks.cli.preview.changes import Preview, preview
 from talos_stacks.cli.terminal import say, say_json
 
-_FORMS = {"text": text.lines, "markdown": markdown.lines}
-_ABOUT = """Runs a preview, and says what it means: which machines get another Talos, which values of their
-configurations change, from which file and line, what that does to what runs, and in which order. With --refresh
-machines are asked, and what others have changed on them is said too. No secret is shown. With markdown it is a comment
-for a merge request, as short as GitHub takes it."""
+_FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
+_ABOUT = """Run `pulumi preview` and summarize it in rollout order: which nodes get a new Talos or Kubernetes version,
+which join or leave, and which machine config values change, each with its file, line and effect on a
+running node. Secrets are hidden as in `diff`. This needs the Pulumi state and its passphrase or key.
+
+--refresh also reports drift. The next `up` reverts changed versions, reset nodes and changed Kubernetes
+objects. It leaves a manually edited machine config alone until the files change it. Unreachable nodes
+are listed.
+
+Markdown output is a merge request comment, truncated to fit GitHub's size limit."""
 _EPILOG = """examples:
   talos-stacks preview --stack prod
   talos-stacks preview --stack prod --output markdown > comment.md
 
 exit codes:
-  0  nothing changes
-  1  the preview was refused; the reasons are in the output too
-  2  something changes, or a machine that was asked did not answer"""
+  0  no changes
+  1  the preview failed; the errors are part of the output
+  2  there are changes, or a node was unreachable"""
 
 
 def add(parsers: Parsers) -> None:
-    """Add the command."""
-    parser = command(parsers, "preview", run, summary="say what the next `up` does", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "PULUMI_STACK, else lab")
-    parser.add_argument("--refresh", action="store_true", help="ask machines and platform what they have now")
-    parser.add_argument("--output", choices=(*_FORMS, "json"), default="text", help="default: text")
+    """Register the command."""
+    parser = command(
+        parsers, "preview", run, summary="summarize what the next `up` will do", about=_ABOUT, epilog=_EPILOG
+    )
+    stack_option(parser, SINGLE_STACK)
+    parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
+    output_option(parser, "markdown")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Ask the engine and the state."""
+    """Combine Pulumi's preview with the machine configs in the state, and print the result."""
     stack = one(options)
     digest = engine.ask(stack, *(["--refresh"] if options.refresh else []))
     try:
-        known = state.read(stack)
-    except CliError:  # a new stack has no state; a refused one says why in its diagnostics
-        found = Preview.of(stack.name, digest)
+        stack_state = state.read(stack)
+    except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
+        summary = Preview.of(stack.name, digest)
     else:
-        found = preview(stack, digest, known, asks_machines=options.refresh)
+        summary = preview(stack, digest, stack_state, query_nodes=options.refresh)
     if options.output == "json":
-        say_json(plain.preview(found))
+        say_json(plain.preview(summary))
     else:
-        for line in _FORMS[options.output](found):
+        for line in _FORMATTERS[options.output](summary):
             say(line)
-    if found.refused:
+    if summary.errors:
         return 1
-    return 2 if found.changes_something else 0
+    return 2 if summary.has_changes else 0

@@ -1,10 +1,10 @@
-"""What a preview means for machines: of the state's configurations and the stack's, and of the engine's steps."""
+"""Derive the changes to each node from Pulumi's steps and from the applied and rendered machine configs."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from talos_stacks.cli import running_configs as running
+from talos_stacks.cli import running_configs
 from talos_stacks.cli.cluster_context import taken
 from talos_stacks.cli.compare import against
 from talos_stacks.cli.difference import cause_of, said
@@ -13,23 +13,22 @@ from talos_stacks.cli.render import origins_table
 from talos_stacks.cli.rendered_configs import Prepared, prepare
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.state import State
-from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import Impact, effects
-from talos_stacks.topology import Node
-from talos_stacks.topology import port_forwards as door
+from talos_stacks.topology import Node, port_forwards
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
-_TOLD = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
-"""Packages whose resources are told as what they do to machines."""
-_IMAGES = frozenset(".".join((*each.path, "image")) for each in COMPONENTS)
-"""Places that Kubernetes' own resource looks after."""
+_NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
+"""The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
+_IMAGE_PATHS = frozenset(".".join((*component.path, "image")) for component in COMPONENTS)
+"""The machine config paths that the Kubernetes upgrade resource manages."""
 
 
 @dataclass(frozen=True)
-class Moved:
-    """Another version of Talos or Kubernetes."""
+class VersionChange:
+    """A change of the Talos or Kubernetes version."""
 
     old: str
     new: str
@@ -37,11 +36,11 @@ class Moved:
 
 
 @dataclass(frozen=True)
-class Changed:
-    """A value of a configuration, as it may be shown, and the machines that get it."""
+class ConfigChange:
+    """A change of one machine config value, and the nodes that it affects. ``text`` is safe to show."""
 
-    place: str
-    told: str
+    path: str
+    text: str
     impact: Impact
     cause: str
     machines: tuple[str, ...] = ()
@@ -49,136 +48,149 @@ class Changed:
 
 @dataclass(frozen=True)
 class Preview:
-    """What the next ``up`` does."""
+    """The changes that the next ``up`` will make."""
 
     stack: str
-    refused: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    talos: tuple[Moved, ...] = ()
-    kubernetes: tuple[Moved, ...] = ()
+    talos: tuple[VersionChange, ...] = ()
+    kubernetes: tuple[VersionChange, ...] = ()
     joining: tuple[str, ...] = ()
-    again: tuple[str, ...] = ()
-    """Machines that are made or configured anew, as after a reset."""
+    rejoining: tuple[str, ...] = ()
+    """Nodes that are recreated or configured again, for example after a reset."""
     leaving: tuple[str, ...] = ()
-    changed: tuple[Changed, ...] = ()
-    edited: tuple[Changed, ...] = ()
-    """What others have changed in the configurations that machines run with, as it would be put right."""
-    silent: tuple[str, ...] = ()
-    """Machines that were asked and did not say what they run with, with the reason."""
+    changed: tuple[ConfigChange, ...] = ()
+    edited: tuple[ConfigChange, ...] = ()
+    """Manual edits of running machine configs, shown as the change that would revert them."""
+    unreachable: tuple[str, ...] = ()
+    """Nodes that did not return their machine config, each with the reason."""
     manifests: bool = False
-    """Whether those of the stack or of Talos are brought to a living cluster again."""
+    """Whether the stack's or Talos's manifests will be applied to the running cluster again."""
     resources: tuple[Step, ...] = ()
     workers_at_once: int = field(default=1)
 
     @classmethod
     def of(cls, stack: str, digest: Digest) -> Self:
-        """Take what the engine alone says."""
+        """Create a preview from Pulumi's steps alone, without machine config changes."""
         applies = [step for step in digest.steps if step.kind == _APPLY]
         return cls(
             stack,
             digest.errors,
             digest.warnings,
-            _moved(_talos(step) for step in digest.steps if step.kind == _RELEASE and step.op == "update"),
-            _moved(
+            _merge_version_changes(
+                _talos_row(step) for step in digest.steps if step.kind == _RELEASE and step.op == "update"
+            ),
+            _merge_version_changes(
                 row
                 for step in digest.steps
                 if step.kind == _KUBERNETES and step.op == "update"
-                for row in _images(step)
+                for row in _kubernetes_rows(step)
             ),
             tuple(step.name for step in applies if step.op == "create"),
             tuple(step.name for step in applies if step.op == "replace"),
             tuple(step.name for step in applies if step.op == "delete"),
             manifests=any(step.kind == _MANIFESTS for step in digest.steps),
-            resources=tuple(step for step in digest.steps if step.package not in _TOLD),
+            resources=tuple(step for step in digest.steps if step.package not in _NODE_PACKAGES),
         )
 
     @property
-    def changes_something(self) -> bool:
-        """Whether anything is to be done, or could not be looked at."""
-        told = (self.talos, self.kubernetes, self.joining, self.again, self.leaving, self.changed, self.edited)
-        return any((*told, self.silent, self.manifests, self.resources))
+    def has_changes(self) -> bool:
+        """Whether anything will change, or a node could not be checked."""
+        node_changes = (
+            self.talos,
+            self.kubernetes,
+            self.joining,
+            self.rejoining,
+            self.leaving,
+            self.changed,
+            self.edited,
+        )
+        return any((*node_changes, self.unreachable, self.manifests, self.resources))
 
 
-def preview(stack: StackFile, digest: Digest, state: State, *, asks_machines: bool = False) -> Preview:
-    """Add what changes in the configurations of machines on record, and what others have changed in them.
+def preview(stack: StackFile, digest: Digest, state: State, *, query_nodes: bool = False) -> Preview:
+    """Create a preview with the machine config changes of deployed nodes. ``query_nodes`` adds manual edits.
 
-    Raises CliError where the stack has faults.
+    Raises CliError if the stack is invalid.
     """
-    found = Preview.of(stack.name, digest)
-    if found.refused:
-        return found
+    summary = Preview.of(stack.name, digest)
+    if summary.errors:
+        return summary
     prepared = prepare(stack, state)
     topology = prepared.plan.topology
     nodes = [node for node in topology.nodes if node.name in state.configurations]
     planned = {
-        node.name: _changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
+        node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
         for node in nodes
     }
-    found = replace(found, changed=_told(planned), workers_at_once=topology.rollout.workers_at_once)
-    if not asks_machines:
-        return found
-    ways.use(door.ways(topology))
-    answers = running.ask(nodes, taken(nodes, state))
+    summary = replace(summary, changed=_merge_config_changes(planned), workers_at_once=topology.rollout.workers_at_once)
+    if not query_nodes:
+        return summary
+    address_map.use(port_forwards.ways(topology))
+    answers = running_configs.ask(nodes, taken(nodes, state))
     edited = {
         answer.node.name: [
             change
-            for change in _changes(prepared, answer.node, answer.text)
-            if not any(each.told == change.told for each in planned[answer.node.name]) and change.place not in _IMAGES
+            for change in _config_changes(prepared, answer.node, answer.text)
+            if not any(planned_change.text == change.text for planned_change in planned[answer.node.name])
+            and change.path not in _IMAGE_PATHS
         ]
         for answer in answers
         if not answer.error
     }
-    silent = (f"{answer.node.name}: {answer.error}" for answer in answers if answer.error and not answer.waits)
-    return replace(found, edited=_told(edited), silent=tuple(silent))
+    unreachable = (f"{answer.node.name}: {answer.error}" for answer in answers if answer.error and not answer.waits)
+    return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
 
 
-def _changes(prepared: Prepared, node: Node, text: str, *, upgrades: bool = False) -> list[Changed]:
-    """Compare a configuration of a machine with the one that it would get."""
+def _config_changes(prepared: Prepared, node: Node, text: str, *, upgrades: bool = False) -> list[ConfigChange]:
+    """Compare ``text`` with the machine config that the files produce for a node."""
     old, new = against(prepared, node, text)
     cause = cause_of(lambda: origins_table(prepared.origins(node)), None)
     minor = prepared.plan.topology.talos_of(node).minor
-    does = {each.place: each.impact for each in effects(old.documents, new.documents, minor, upgrades=upgrades)}
+    impacts = {
+        effect.place: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)
+    }
     return [
-        Changed(
+        ConfigChange(
             change.place,
             said(change),
-            next((does[place] for place in does if change.place.startswith(place)), Impact.NOTHING),
+            next((impacts[place] for place in impacts if change.place.startswith(place)), Impact.NOTHING),
             cause(change),
         )
         for change in compare(old.shown, new.shown)
     ]
 
 
-def _told(changes: Mapping[str, Sequence[Changed]]) -> tuple[Changed, ...]:
-    """Tell each change once, with the machines that have it."""
-    rows: dict[Changed, list[str]] = {}
-    for name, several in changes.items():
-        for change in several:
+def _merge_config_changes(changes: Mapping[str, Sequence[ConfigChange]]) -> tuple[ConfigChange, ...]:
+    """Merge identical changes into one that lists all its nodes."""
+    rows: dict[ConfigChange, list[str]] = {}
+    for name, node_changes in changes.items():
+        for change in node_changes:
             rows.setdefault(change, []).append(name)
     return tuple(replace(change, machines=tuple(names)) for change, names in rows.items())
 
 
-def _moved(found: Iterable[tuple[str, str, str]]) -> tuple[Moved, ...]:
-    """Tell each move once, from what a machine has to what it gets; an empty name stands for all of them."""
+def _merge_version_changes(changes: Iterable[tuple[str, str, str]]) -> tuple[VersionChange, ...]:
+    """Merge (old, new, node) rows by version change. An empty node name means all nodes."""
     rows: dict[tuple[str, str], list[str]] = {}
-    for old, new, name in found:
+    for old, new, name in changes:
         if old != new:
             rows.setdefault((old, new), []).append(name)
-    return tuple(Moved(*both, tuple(sorted(filter(None, names)))) for both, names in rows.items())
+    return tuple(VersionChange(*versions, tuple(sorted(filter(None, names)))) for versions, names in rows.items())
 
 
-def _talos(step: Step) -> tuple[str, str, str]:
-    """Return version and schematic of a release, as people tell images apart."""
+def _talos_row(step: Step) -> tuple[str, str, str]:
+    """Return a Release step's old and new version, each with a short schematic id, and its node."""
     old, new = (f"{side['version']} ({str(side['schematic'])[:8]})" for side in (step.old, step.new))
     return old, new, step.name
 
 
-def _images(step: Step) -> Iterator[tuple[str, str, str]]:
-    """Yield the version that changes for all machines, otherwise the images that somebody has changed on some."""
+def _kubernetes_rows(step: Step) -> Iterator[tuple[str, str, str]]:
+    """Yield the cluster-wide version change if there is one, or else each node's old and new component images."""
     if step.old["version"] != step.new["version"]:
         yield step.old["version"], step.new["version"], ""
         return
-    before = {each["node"]: each["images"] for each in step.old["nodes"]}
-    for each in step.new["nodes"]:
-        for component, image in each["images"].items():
-            yield before.get(each["node"], each["images"])[component], image, each["node"]
+    before = {entry["node"]: entry["images"] for entry in step.old["nodes"]}
+    for entry in step.new["nodes"]:
+        for component, image in entry["images"].items():
+            yield before.get(entry["node"], entry["images"])[component], image, entry["node"]

@@ -1,10 +1,8 @@
-"""What the engine says of a preview, as its own JSON has it."""
+"""Run ``pulumi preview --json`` and parse its steps and diagnostics."""
 
-import json
 import os
 import re
-import subprocess
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -12,32 +10,34 @@ from talos_stacks.cli.backend import engine
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
+from talos_stacks.pulumi_state import urn_name, urn_type
 
-_UNCHANGED = frozenset({"same", "read", "refresh"})
-_EXIT_CODE = re.compile(r"program exited with non-zero exit code: 1$", re.I)
+_NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
+_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
 """The error that the language host adds after the program has reported its own."""
-_COLOUR = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
+_COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 
 
 @dataclass(frozen=True)
 class Step:
-    """What is done to one resource. Secrets of it are withheld by the engine."""
+    """A planned operation on one resource. Pulumi masks the secrets in it."""
 
     op: str
     package: str
     kind: str
     name: str
-    because: tuple[str, ...]
+    diff_reasons: tuple[str, ...]
     """The properties that differ."""
     old: Mapping[str, Any] = field(repr=False)
-    """What is on record, or was seen by a refresh."""
+    """The inputs and outputs in the state, or those that a refresh observed."""
     new: Mapping[str, Any] = field(repr=False)
-    """What is wanted."""
+    """The desired inputs."""
 
 
 @dataclass(frozen=True)
 class Digest:
-    """A whole preview."""
+    """The steps of a preview that change something, and its diagnostics without their severity prefix."""
 
     steps: tuple[Step, ...]
     warnings: tuple[str, ...]
@@ -45,31 +45,39 @@ class Digest:
 
 
 def ask(stack: StackFile, *options: str) -> Digest:
-    """Run a preview, with more options of pulumi's; raises CliError where it prints no JSON."""
-    command = [str(engine()), "preview", "--json", "--non-interactive", "--stack", stack.name, *options]
-    variables = with_language_host(os.environ | {"PULUMI_SKIP_UPDATE_CHECK": "true", "NO_COLOR": "1"})
-    ended = subprocess.run(command, cwd=stack.folder, env=variables, capture_output=True, text=True, check=False)
+    """Run a preview with additional Pulumi options. Raises CliError if Pulumi prints no JSON."""
+    pulumi = PulumiStack(engine(), stack.name, stack.folder)
+    result = pulumi.run("preview", "--json", *options, environment=with_language_host(os.environ))
     try:
-        found = json.JSONDecoder().raw_decode(ended.stdout, ended.stdout.index("{"))[0]
+        preview = parse_json(result.stdout)
     except ValueError:
-        said = ended.stderr.strip().splitlines() or ["it did not say why"]
-        raise CliError("\n".join([f"`pulumi preview` ended with {ended.returncode}", *said[-5:]])) from None
-    diagnostics = [
-        (each["severity"], _COLOUR.sub("", each["message"]).strip()) for each in found.get("diagnostics") or ()
-    ]
-    # Of a resource that a refresh saw changed there are two: what it saw, then what is done about it.
-    steps = {each["urn"]: each for each in found.get("steps") or ()}.values()
-    errors = tuple(dict.fromkeys(message for severity, message in diagnostics if severity == "error"))
+        lines = result.stderr.strip().splitlines() or ["no error message"]
+        raise CliError("\n".join([f"`pulumi preview` exited with code {result.returncode}", *lines[-5:]])) from None
+    # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
+    steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
+    warnings, errors = (_messages(preview.get("diagnostics") or (), severity) for severity in ("warning", "error"))
     return Digest(
-        tuple(_step(each) for each in steps if each["op"] not in _UNCHANGED),
-        tuple(dict.fromkeys(message for severity, message in diagnostics if severity == "warning")),
-        tuple(message for message in errors if not _EXIT_CODE.search(message)) or errors,
+        tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
+        warnings,
+        tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
     )
 
 
-def _step(found: Mapping[str, Any]) -> Step:
-    kind, name = found["urn"].split("::")[-2:]
-    old, new = (found.get(side) or {} for side in ("oldState", "newState"))
-    seen = {**(old.get("inputs") or {}), **(old.get("outputs") or {})}
-    package, because = kind.rpartition("$")[2].partition(":")[0], tuple(found.get("diffReasons") or ())
-    return Step(found["op"], package, kind.rpartition(":")[2], name, because, seen, new.get("inputs") or {})
+def _messages(diagnostics: Iterable[Mapping[str, str]], severity: str) -> tuple[str, ...]:
+    """Return the distinct messages of one severity, without the prefix that Pulumi adds to them."""
+    messages = (_COLOR_CODE.sub("", entry["message"]) for entry in diagnostics if entry["severity"] == severity)
+    return tuple(dict.fromkeys(message.strip().removeprefix(f"{severity}: ") for message in messages))
+
+
+def _parse_step(step: Mapping[str, Any]) -> Step:
+    type_token = urn_type(step["urn"])
+    old, new = (step.get(side) or {} for side in ("oldState", "newState"))
+    return Step(
+        op=step["op"],
+        package=type_token.partition(":")[0],
+        kind=type_token.rpartition(":")[2],
+        name=urn_name(step["urn"]),
+        diff_reasons=tuple(step.get("diffReasons") or ()),
+        old={**(old.get("inputs") or {}), **(old.get("outputs") or {})},
+        new=new.get("inputs") or {},
+    )

@@ -1,77 +1,78 @@
-"""A preview as a comment on a merge request."""
+"""Format a preview as a merge request comment."""
 
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.preview.changes import Changed, Preview
-from talos_stacks.cli.preview.text import few, steps
+from talos_stacks.cli.preview.changes import ConfigChange, Preview
+from talos_stacks.cli.preview.text import format_nodes, sections
+from talos_stacks.findings import plural
 
-LONGEST = 60_000
-"""Characters. GitHub takes 65,536 for a comment."""
+_MAX_LENGTH = 60_000
+"""The length in characters at which the comment is truncated. GitHub's limit is 65,536."""
 
 
-def lines(found: Preview) -> Iterator[str]:
-    """Yield the comment; the first line is how a later run finds it again."""
-    yield marker(found.stack)
-    yield f"### {found.stack}: {_summary(found)}"
+def lines(preview: Preview) -> Iterator[str]:
+    """Yield the comment's lines. The first is a marker that lets a later run find the comment."""
+    yield _marker(preview.stack)
+    yield f"### {preview.stack}: {_summary(preview)}"
     yield ""
     length, fenced = 0, False
-    for line in (line for part in _body(found) for line in part.split("\n")):
+    for line in (line for part in _body(preview) for line in part.split("\n")):
         length += len(line) + 1
-        if length > LONGEST:
-            # After an empty line, or it would be a row of the table that is cut off.
+        if length > _MAX_LENGTH:
+            # The blank line keeps the note from becoming a row of a truncated table.
             yield from (
                 "```" if fenced else "",
                 "",
-                "The rest does not fit into a comment: `talos-stacks preview` says it.",
+                "The rest does not fit in a comment; run `talos-stacks preview` to see it.",
             )
             return
         fenced ^= line == "```"
         yield line
 
 
-def marker(stack: str) -> str:
-    """Return what is in no other comment than that of this stack."""
+def _marker(stack: str) -> str:
+    """Return the HTML comment that identifies a stack's comment."""
     return f"<!-- talos-stacks preview {stack} -->"
 
 
-def _summary(found: Preview) -> str:
-    if found.refused:
-        return f"refused, {len(found.refused)} {'reason' if len(found.refused) == 1 else 'reasons'}"
-    moved, changed = (*found.talos, *found.kubernetes), (*found.changed, *found.edited)
-    named = [each.machines for each in moved] + [each.machines for each in changed]
-    machines = {name for names in (*named, found.joining, found.again, found.leaving) for name in names}
-    if not found.changes_something:
-        return "nothing changes"
-    return f"{len(machines)} {'machine changes' if len(machines) == 1 else 'machines change'}"
+def _summary(preview: Preview) -> str:
+    if preview.errors:
+        return f"failed with {plural(len(preview.errors), 'error')}"
+    upgrades, changed = (*preview.talos, *preview.kubernetes), (*preview.changed, *preview.edited)
+    groups = [change.machines for change in upgrades] + [change.machines for change in changed]
+    machines = {name for names in (*groups, preview.joining, preview.rejoining, preview.leaving) for name in names}
+    if not preview.has_changes:
+        return "no changes"
+    return f"changes to {plural(len(machines), 'node')}"
 
 
-def _body(found: Preview) -> Iterator[str]:
-    for refusal in found.refused:
-        yield from ("```", refusal.replace("```", "'''"), "```")
-    for warning in found.warnings:
+def _body(preview: Preview) -> Iterator[str]:
+    for error in preview.errors:
+        yield from ("```", error.replace("```", "'''"), "```")
+    for warning in preview.warnings:
         yield f"- **warning** {_code(warning)}"
-    if found.warnings:
+    if preview.warnings:
         yield ""
-    for number, (title, rows) in enumerate(steps(found), 1):
+    for number, (title, rows) in enumerate(sections(preview), 1):
         yield f"{number}. **{title}**"
         yield ""
-        if changes := [row for row in rows if isinstance(row, Changed)]:
+        if changes := [row for row in rows if isinstance(row, ConfigChange)]:
             yield from _table(changes)
         yield from (f"   - {_code(row)}" for row in rows if isinstance(row, str))
         yield ""
 
 
-def _table(changes: Sequence[Changed]) -> Iterator[str]:
-    yield "   | change | what it does | machines | from |"
+def _table(changes: Sequence[ConfigChange]) -> Iterator[str]:
+    yield "   | change | effect | nodes | source |"
     yield "   | --- | --- | --- | --- |"
-    for each in changes:
-        cause = _code(each.cause) if each.cause else ""
-        yield f"   | {_code(each.told)} | {each.impact.value} | {few(each.machines)} | {cause} |"
+    for change in changes:
+        cause = _code(change.cause) if change.cause else ""
+        yield f"   | {_code(change.text)} | {change.impact.value} | {format_nodes(change.machines)} | {cause} |"
 
 
 def _code(text: str) -> str:
-    """Return text that Markdown shows as it is, on one line, also in a table."""
-    plain = " ".join(text.split()).replace("|", "\\|")
-    fence = "``" if "`" in plain else "`"
-    space = " " if "`" in plain else ""
-    return f"{fence}{space}{plain}{space}{fence}"
+    """Format text as inline code on one line, safe for use in a table."""
+    escaped = " ".join(text.split()).replace("|", "\\|")
+    fence = "``" if "`" in escaped else "`"
+    space = " " if "`" in escaped else ""
+    return f"{fence}{space}{escaped}{space}{fence}"

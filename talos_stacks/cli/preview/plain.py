@@ -1,41 +1,41 @@
-"""A preview for programs."""
+"""Format a preview as JSON data."""
 
 from typing import Any
 
-from talos_stacks.cli.preview.changes import Changed, Moved, Preview
+from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange
 
 
-def preview(found: Preview) -> dict[str, Any]:
-    """Return the steps in the order of a run, with all names."""
+def preview(summary: Preview) -> dict[str, Any]:
+    """Return the changes in rollout order, with complete node lists."""
     return {
-        "stack": found.stack,
-        "refused": list(found.refused),
-        "warnings": list(found.warnings),
+        "stack": summary.stack,
+        "refused": list(summary.errors),
+        "warnings": list(summary.warnings),
         "resources": [
-            {"op": each.op, "kind": each.kind, "name": each.name, "because": list(each.because)}
-            for each in found.resources
+            {"op": step.op, "kind": step.kind, "name": step.name, "because": list(step.diff_reasons)}
+            for step in summary.resources
         ],
-        "talos": [_moved(each) for each in found.talos],
-        "kubernetes": [_moved(each) for each in found.kubernetes],
-        "joining": list(found.joining),
-        "again": list(found.again),
-        "configurations": [_changed(each) for each in found.changed],
-        "edited": [_changed(each) for each in found.edited],
-        "silent": list(found.silent),
-        "manifests": found.manifests,
-        "leaving": list(found.leaving),
+        "talos": [_version_json(change) for change in summary.talos],
+        "kubernetes": [_version_json(change) for change in summary.kubernetes],
+        "joining": list(summary.joining),
+        "again": list(summary.rejoining),
+        "configurations": [_config_json(change) for change in summary.changed],
+        "edited": [_config_json(change) for change in summary.edited],
+        "silent": list(summary.unreachable),
+        "manifests": summary.manifests,
+        "leaving": list(summary.leaving),
     }
 
 
-def _moved(found: Moved) -> dict[str, Any]:
-    return {"from": found.old, "to": found.new, "machines": list(found.machines)}
+def _version_json(change: VersionChange) -> dict[str, Any]:
+    return {"from": change.old, "to": change.new, "machines": list(change.machines)}
 
 
-def _changed(found: Changed) -> dict[str, Any]:
+def _config_json(change: ConfigChange) -> dict[str, Any]:
     return {
-        "path": found.place,
-        "change": found.told,
-        "impact": found.impact.name.lower(),
-        "cause": found.cause or None,
-        "machines": list(found.machines),
+        "path": change.path,
+        "change": change.text,
+        "impact": change.impact.name.lower(),
+        "cause": change.cause or None,
+        "machines": list(change.machines),
     }

@@ -1,65 +1,66 @@
-"""A preview as people read it in a terminal."""
+"""Format a preview for the terminal."""
 
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.preview.changes import Changed, Moved, Preview
+from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange
 from talos_stacks.cli.terminal import paint
+from talos_stacks.findings import join_names
 
-_SHOWN = 3
-"""How many machines a line names."""
-_CURE = "put it into a patch, or take it back with `talosctl edit machineconfig`"
+_DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machineconfig`"
 
 
-def lines(found: Preview) -> Iterator[str]:
-    """Yield the steps in the order of a run."""
-    for refusal in found.refused:
-        yield f"{paint('refused:', 'red')} {refusal}"
-    for warning in found.warnings:
+def lines(preview: Preview) -> Iterator[str]:
+    """Yield the errors, the warnings, and the changes in rollout order."""
+    for error in preview.errors:
+        yield f"{paint('error:', 'red')} {error}"
+    for warning in preview.warnings:
         yield f"{paint('warning:', 'yellow')} {warning}"
-    for number, (title, rows) in enumerate(steps(found), 1):
+    for number, (title, rows) in enumerate(sections(preview), 1):
         yield paint(f"{number}. {title}", "bold")
-        yield from (f"   {_changed(row) if isinstance(row, Changed) else row}" for row in rows)
-    if not (found.refused or found.changes_something):
-        yield f"nothing changes in {found.stack}"
+        yield from (f"   {_format_config_change(row) if isinstance(row, ConfigChange) else row}" for row in rows)
+    if not (preview.errors or preview.has_changes):
+        yield f"no changes in {preview.stack}"
 
 
-def steps(found: Preview) -> Iterator[tuple[str, Sequence[str | Changed]]]:
-    """Yield what is done one after the other, then what is not: a title, and a row for each part."""
-    turns = f"control planes one at a time, then workers, {found.workers_at_once} at a time"
-    manifests = ["what differs in Kubernetes from Talos's manifests and the stack's is applied"]
-    told: tuple[tuple[str, Sequence[str | Changed]], ...] = (
-        ("The platform", [f"{each.op} {each.kind} {each.name}{_because(each.because)}" for each in found.resources]),
-        (f"Talos, with a reboot: {turns}", [_moved(each) for each in found.talos]),
-        ("Kubernetes, component by component", [_moved(each) for each in found.kubernetes]),
-        ("Machines that join", _some(found.joining)),
-        ("Machines that join again, as they were reset or are made anew", _some(found.again)),
-        (f"Configurations: {turns}", found.changed),
-        ("Manifests", manifests if found.manifests else ()),
-        ("Machines that leave", _some(found.leaving)),
-        (f"Changed on the machines by others, and left alone by `up`: {_CURE}", found.edited),
-        ("Not compared, for they did not answer", found.silent),
+def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ConfigChange]]]:
+    """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
+    order = f"control planes one at a time, then workers, {preview.workers_at_once} at a time"
+    manifests = ["objects that differ from Talos's or the stack's manifests are applied"]
+    candidates: tuple[tuple[str, Sequence[str | ConfigChange]], ...] = (
+        (
+            "Platform resources",
+            [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources],
+        ),
+        (f"Talos, with a reboot: {order}", [_format_version(change) for change in preview.talos]),
+        ("Kubernetes, component by component", [_format_version(change) for change in preview.kubernetes]),
+        ("Nodes that join", _node_rows(preview.joining)),
+        ("Nodes that rejoin after being reset or recreated", _node_rows(preview.rejoining)),
+        (f"Machine configs: {order}", preview.changed),
+        ("Manifests", manifests if preview.manifests else ()),
+        ("Nodes that leave", _node_rows(preview.leaving)),
+        (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edited),
+        ("Not compared, because the nodes are unreachable", preview.unreachable),
     )
-    yield from ((title, rows) for title, rows in told if rows)
+    yield from ((title, rows) for title, rows in candidates if rows)
 
 
-def few(names: Sequence[str]) -> str:
-    """Return some names, and how many more there are."""
-    more = len(names) - _SHOWN
-    return ", ".join(names) if more <= 1 else f"{', '.join(names[:_SHOWN])} and {more} more"
+def format_nodes(names: Sequence[str]) -> str:
+    """Return the names of a few nodes, and the number of the others."""
+    return join_names(names, limit=4, conjunction="")
 
 
-def _some(names: Sequence[str]) -> Sequence[str]:
-    return [few(names)] if names else ()
+def _node_rows(names: Sequence[str]) -> Sequence[str]:
+    return [format_nodes(names)] if names else ()
 
 
-def _moved(found: Moved) -> str:
-    return f"{found.old} -> {found.new}{f': {few(found.machines)}' if found.machines else ''}"
+def _format_version(change: VersionChange) -> str:
+    return f"{change.old} -> {change.new}{f': {format_nodes(change.machines)}' if change.machines else ''}"
 
 
-def _changed(found: Changed) -> str:
-    cause = f"  {found.cause}" if found.cause else ""
-    return f"{found.told}  ({found.impact.value}; {few(found.machines)}){cause}"
+def _format_config_change(change: ConfigChange) -> str:
+    cause = f"  {change.cause}" if change.cause else ""
+    return f"{change.text}  ({change.impact.value}; {format_nodes(change.machines)}){cause}"
 
 
-def _because(properties: Sequence[str]) -> str:
+def _format_reasons(properties: Sequence[str]) -> str:
     return f" ({', '.join(properties)})" if properties else ""

@@ -1,16 +1,39 @@
-"""`talos-stacks status`: a cluster as its machines say it is, and what `up` would still do to it."""
+"""`talos-stacks status`: show node, etcd and Kubernetes health, and the changes that `up` still has to make."""
 
 import argparse
 from concurrent.futures import ThreadPoolExecutor
 
 from talos_stacks.cli import backend
-from talos_stacks.cli.options import Parsers, command, named, one, output_option, stack_option, talosconfig_option
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    command,
+    named,
+    one,
+    output_option,
+    stack_option,
+    talosconfig_option,
+)
 
-_ABOUT = """Asks every machine of a stack at once, its etcd and its Kubernetes API, and shows what they say now: nothing
-comes from the state but what was applied last. A machine that does not answer is unknown, never gone. What `up` would
-still do is what differs from the stack file: another Talos, another schematic, a configuration that changed.
+_ABOUT = """Query all nodes, etcd and the Kubernetes API concurrently, and show their current state. Only the last
+applied machine configs come from the Pulumi state. A node that does not respond within three seconds is
+reported as unknown, never as gone.
 
-What a service wrote the machine says: `talosctl -n ADDRESS logs SERVICE`, `talosctl -n ADDRESS dmesg --follow`."""
+columns:
+  VERSION, SCHEMATIC  the running Talos version and image schematic
+  STAGE, READY        the node's stage, and whether all its conditions are met
+  ETCD                leader, voter, learner or none
+  TIME                whether the clock is synchronized
+  KUBELET, CORDONED   from the node's Kubernetes Node
+  CONFIGURATION       "in step" with the last applied config, "staged" until the next reboot, or
+                      "differs" after a change outside Pulumi
+  CERTIFICATE UNTIL   expiry of the Talos API certificate, which the node renews itself
+
+Below the table are the expiry dates of the CAs and stored credentials, any findings, and the changes
+that `up` still has to make. With an os:reader or os:operator talosconfig, machine configs and Kubernetes
+are not checked, which does not affect the exit code.
+
+For logs, use `talosctl -n ADDRESS logs SERVICE` or `talosctl -n ADDRESS dmesg --follow`."""
 _EPILOG = """examples:
   talos-stacks status --stack prod
   talos-stacks status --stack prod --watch
@@ -18,28 +41,36 @@ _EPILOG = """examples:
   talos-stacks status --stack prod --output html > prod.html
 
 exit codes:
-  0  all is as the stack file says, and well
-  1  an error: the stack file, the state or the credentials; no machine answers at all
-  2  something is wrong, unknown, or still to be done by `up`"""
+  0  the cluster is healthy and matches the stack file
+  1  error in the stack file, state or credentials, or no node is reachable
+  2  something is unhealthy or unknown, or `up` has changes to make"""
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "status", run, summary="what machines and cluster say now", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, "PULUMI_STACK, else lab")
+    """Register the command."""
+    parser = command(
+        parsers, "status", run, summary="show node, etcd and Kubernetes health", about=_ABOUT, epilog=_EPILOG
+    )
+    stack_option(parser, SINGLE_STACK)
     talosconfig_option(parser)
-    parser.add_argument("--watch", action="store_true", help="look again and again, until an interrupt")
-    parser.add_argument("--interval", type=float, default=5.0, metavar="SECONDS", help="between two looks; default: 5")
+    parser.add_argument("--watch", action="store_true", help="refresh until interrupted")
+    parser.add_argument(
+        "--interval",
+        type=float,
+        default=5.0,
+        metavar="SECONDS",
+        help="the pause between refreshes with --watch (default: 5)",
+    )
     output_option(parser, "html")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Look once, or until somebody ends it."""
+    """Show the status once, or repeatedly with --watch."""
     stack = named(options)
-    if not stack.path.is_file():  # that is said before any engine is looked for
+    if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
         stack = one(options)
-    with ThreadPoolExecutor() as beside:
-        recorded = None if options.talosconfig else beside.submit(backend.revealed, stack)
-        from talos_stacks.cli.status.display import show  # it loads and renders while the engine decrypts the state
+    with ThreadPoolExecutor() as executor:
+        resources = None if options.talosconfig else executor.submit(backend.revealed, stack)
+        from talos_stacks.cli.status.display import show  # imports and renders while Pulumi decrypts the state
 
-        return show(options, one(options), recorded)
+        return show(options, one(options), resources)

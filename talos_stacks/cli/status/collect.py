@@ -1,101 +1,108 @@
-"""A living cluster, asked: every machine at once, etcd, and Kubernetes through its endpoint."""
+"""Query a running cluster concurrently: every node, etcd, and Kubernetes through its endpoint."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from talos_stacks.cli.status import gateway
-from talos_stacks.cli.status.gateway import Opened
+from talos_stacks.cli.status.gateway import OpenPorts
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
-from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError
-from talos_stacks.clients.talos import address_map as ways
-from talos_stacks.clients.talos import etcd_maintenance as upkeep
-from talos_stacks.clients.talos import node_status as report
+from talos_stacks.clients.talos import (
+    Code,
+    Credentials,
+    CredentialsError,
+    TalosError,
+    address_map,
+    etcd_maintenance,
+    node_status,
+)
 from talos_stacks.clients.talos.etcd_maintenance import Upkeep
 from talos_stacks.clients.talos.node_status import Report
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.clients.talos.pool import Fleet
 from talos_stacks.topology import Node, Topology
 
-_LOOK = Patience(timeout=12, call_timeout=3, attempts=1)
-_AT_ONCE = 100
+_QUICK_PROBE = Patience(timeout=12, call_timeout=3, attempts=1)
+_CONCURRENCY = 100
 
 
 @dataclass(frozen=True)
 class Seen:
-    """What was seen in one look. ``kubernetes`` is by machine; None where the endpoint does not answer: ``why``.
-
-    ``unchecked`` is set where the endpoint was not queried, because no control plane returned a kubeconfig.
-    ``foreign`` are the names of Nodes whose machines do not run Talos.
-    """
+    """The observed state of a cluster."""
 
     machines: Mapping[str, Report]
     etcd: Upkeep
     kubernetes: Mapping[str, KubernetesNode] | None
-    why: str = ""
+    """The Kubernetes Nodes, by node name. None if they could not be listed."""
+    kubernetes_error: str = ""
+    """Why the Nodes could not be listed."""
     foreign: frozenset[str] = frozenset()
-    opened: Opened = field(default_factory=Opened)
+    """The names of Nodes that do not run Talos."""
+    open_ports: OpenPorts = field(default_factory=OpenPorts)
     unchecked: "NoKubeconfig | None" = None
+    """Set if the endpoint was not queried, because no control plane returned a kubeconfig."""
 
 
 @dataclass(frozen=True)
 class NoKubeconfig:
-    """The reason that no control plane returned a kubeconfig. ``denied``: the role may not ask for one."""
+    """The reason why no control plane returned a kubeconfig. ``denied`` means that the role may not request one."""
 
     reason: str
     denied: bool = False
 
 
 async def look(topology: Topology, credentials: Credentials, secrets: Mapping[str, str]) -> Seen:
-    """Ask once, the cloud with the secrets of the stack. Raises CredentialsError."""
-    slots = asyncio.Semaphore(_AT_ONCE)
-    async with _LOOK.fleet(credentials) as fleet:
+    """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError."""
+    slots = asyncio.Semaphore(_CONCURRENCY)
+    async with _QUICK_PROBE.fleet(credentials) as fleet:
 
-        async def one(node: Node) -> Report:
+        async def query_node(node: Node) -> Report:
             async with slots:
-                return await report.of(fleet, node)
+                return await node_status.of(fleet, node)
 
-        etcd, kubernetes, machines, opened = await asyncio.gather(
-            upkeep.look(fleet, topology.members),
-            _kubernetes(fleet, topology),
-            asyncio.gather(*map(one, topology.nodes)),
+        etcd, kubernetes, machines, open_ports = await asyncio.gather(
+            etcd_maintenance.look(fleet, topology.members),
+            _list_kubernetes_nodes(fleet, topology),
+            asyncio.gather(*map(query_node, topology.nodes)),
             gateway.look(topology, secrets),
         )
     names = (node.name for node in topology.nodes)
-    seen = dict(zip(names, machines, strict=True))
+    reports = dict(zip(names, machines, strict=True))
     if isinstance(kubernetes, NoKubeconfig):
-        return Seen(seen, etcd, None, kubernetes.reason, opened=opened, unchecked=kubernetes)
+        return Seen(reports, etcd, None, kubernetes.reason, open_ports=open_ports, unchecked=kubernetes)
     if isinstance(kubernetes, str):
-        return Seen(seen, etcd, None, kubernetes, opened=opened)
+        return Seen(reports, etcd, None, kubernetes, open_ports=open_ports)
     foreign = frozenset(node.name for node in kubernetes if "Talos" not in node.system)
-    return Seen(seen, etcd, _by_machine(topology.nodes, kubernetes), foreign=foreign, opened=opened)
+    return Seen(reports, etcd, _match_nodes(topology.nodes, kubernetes), foreign=foreign, open_ports=open_ports)
 
 
-async def _kubernetes(fleet: Fleet, topology: Topology) -> list[KubernetesNode] | str | NoKubeconfig:
-    """The Nodes, asked at the endpoint; or why not."""
-    said = ""
-    for plane in topology.controlplanes:  # any of them gives an identity
+async def _list_kubernetes_nodes(fleet: Fleet, topology: Topology) -> list[KubernetesNode] | str | NoKubeconfig:
+    """Return the Nodes from the endpoint, or the reason why that failed."""
+    last_error = ""
+    for control_plane in topology.controlplanes:  # any of them can issue a kubeconfig
         try:
-            context = await fleet.kubernetes_context(plane)
+            context = await fleet.kubernetes_context(control_plane)
         except (TalosError, CredentialsError) as error:
             if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
                 return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True)
-            said = str(error)
+            last_error = str(error)
             continue
         try:
             async with Client(
-                ways.url(topology.endpoint.host, topology.endpoint.port), context, timeout=_LOOK.call_timeout
+                address_map.url(topology.endpoint.host, topology.endpoint.port),
+                context,
+                timeout=_QUICK_PROBE.call_timeout,
             ) as client:
                 return list(await nodes.nodes(client))
         except KubernetesError as error:
             return str(error)
-    return NoKubeconfig(said)
+    return NoKubeconfig(last_error)
 
 
-def _by_machine(machines: Sequence[Node], found: Sequence[KubernetesNode]) -> dict[str, KubernetesNode]:
+def _match_nodes(machines: Sequence[Node], kubernetes_nodes: Sequence[KubernetesNode]) -> dict[str, KubernetesNode]:
     """Match Nodes by address, then by name."""
-    by_address = {address: node for node in found for address in node.addresses}
-    by_name = {node.name: node for node in found}
-    matched = {each.name: by_address.get(str(each.address)) or by_name.get(each.name) for each in machines}
+    by_address = {address: node for node in kubernetes_nodes for address in node.addresses}
+    by_name = {node.name: node for node in kubernetes_nodes}
+    matched = {machine.name: by_address.get(str(machine.address)) or by_name.get(machine.name) for machine in machines}
     return {name: node for name, node in matched.items() if node}

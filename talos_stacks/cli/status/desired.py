@@ -1,4 +1,4 @@
-"""What a stack file makes of each machine, what the state says was applied, and how far a machine is from both."""
+"""Compare each node with its desired config, from the stack file, and its applied config, from the state."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -27,112 +27,111 @@ IN_STEP, STAGED, DIFFERS = "in step", "staged", "differs"
 
 @dataclass(frozen=True)
 class Wanted:
-    """``state`` is None where credentials come from a talosconfig: nothing is known then of what was applied.
-
-    ``topology`` has the nodes that are to retire too, as long as their machines are on record. ``finals`` are the
-    configurations by node; none where the files have faults: a cluster can be looked at all the same.
-    """
+    """The desired and last applied state of a cluster."""
 
     topology: Topology
+    """The topology, including retiring nodes that are still in the state."""
     state: State | None = field(repr=False)
+    """None if the credentials come from a talosconfig. The applied configs are then unknown."""
     finals: Mapping[str, str] = field(repr=False)
-    faults: str = ""
+    """The rendered machine configs, by node. Empty if the files have errors, which does not prevent a status."""
+    error_summary: str = ""
 
     @classmethod
-    def of(cls, found: Living, unchecked: Plan, faults: tuple[Finding, ...]) -> "Wanted":
-        """Make the configurations; ``unchecked`` is what the files render to, but for their ``faults``."""
-        topology = _with_leaving(found.topology, found.known.configurations if found.known else ())
+    def of(cls, context: Living, unchecked: Plan, errors: tuple[Finding, ...]) -> "Wanted":
+        """Render the machine configs. ``unchecked`` is the unvalidated plan, and ``errors`` its rendering errors."""
+        topology = _with_retiring(context.topology, context.known.configurations if context.known else ())
         try:
-            return cls(topology, found.known, _finals(found, unchecked, faults))
+            return cls(topology, context.known, _render_configs(context, unchecked, errors))
         except CliError as error:
-            return cls(topology, found.known, {}, str(error).splitlines()[0])
+            return cls(topology, context.known, {}, str(error).splitlines()[0])
 
     def configuration(self, node: Node, report: Report) -> str | None:
-        """Tell whether a machine runs what was applied last; None where that is not known."""
+        """Return how a node's config compares with the last applied one, or None if that is unknown."""
         applied = self.state.configurations.get(node.name) if self.state else None
         if not applied or report.active is None or report.persistent is None:
             return None
-        if self.state and self.state.rotating:  # what is on record follows at the end
+        if self.state and self.state.rotating:  # the applied configs are only updated at the end of a rotation
             return None
-        if not self._same(node, report.persistent, applied):
+        if not self._is_same(node, report.persistent, applied):
             return DIFFERS
-        return IN_STEP if self._same(node, report.active, applied) else STAGED
+        return IN_STEP if self._is_same(node, report.active, applied) else STAGED
 
     @property
     def leaving(self) -> list[str]:
-        """The machines on record that are to leave."""
+        """The nodes in the state that are retiring."""
         retiring = {node.name for node in self.topology.retiring}
-        return [name for name in self._recorded if name in retiring]
+        return [name for name in self._deployed if name in retiring]
 
     @property
     def missing(self) -> list[str]:
-        """The machines on record that the stack file does not name."""
+        """The nodes in the state that are not in the stack file."""
         named = {node.name for node in self.topology.nodes}
-        return [name for name in self._recorded if name not in named]
+        return [name for name in self._deployed if name not in named]
 
     def todo(self, node: Node, report: Report) -> Iterator[str]:
-        """Yield what `up` would still do to a machine that stays, as far as it can be known without a run."""
+        """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         topology = self.topology
-        wanted = (str(topology.talos_of(node)), Schematic.of(topology.image_of(node)).id)
-        runs = (report.version, report.schematic)
-        if report.version and runs != wanted and topology.installs(node):
-            yield f"install {wanted[0]}" if runs[0] != wanted[0] else f"install schematic {wanted[1][:8]}"
-        if self.state is None or self.faults:
+        desired = (str(topology.talos_of(node)), Schematic.of(topology.image_of(node)).id)
+        running = (report.version, report.schematic)
+        if report.version and running != desired and topology.installs(node):
+            yield f"install {desired[0]}" if running[0] != desired[0] else f"install schematic {desired[1][:8]}"
+        if self.state is None or self.error_summary:
             return
         final = self.finals[node.name]
         if report.active and report.active != final and images(report.active) != images(final):
-            yield f"move its Kubernetes to {topology.versions.kubernetes}"
+            yield f"change Kubernetes to {topology.versions.kubernetes}"
         if node.name not in self.state.configurations:
-            yield "give it its first configuration"
+            yield "apply its first machine config"
         elif report.maintenance:
-            yield "give it its configuration again, with --refresh"
-        elif not self._same(node, final, self.state.configurations[node.name]):
-            yield "change its configuration"
+            yield "apply its machine config again, with --refresh"
+        elif not self._is_same(node, final, self.state.configurations[node.name]):
+            yield "update its machine config"
 
     def certificates(self) -> dict[str, datetime]:
-        """The ends of what does not renew itself: the cluster's CAs, and the identities in the state."""
+        """Return the expiry of the certificates that do not renew themselves: the CAs and the stored credentials."""
         if self.state is None:
             return {}
         bundle = self.state.bundle
         pairs = {"talosCA": bundle.os, "kubernetesCA": bundle.k8s, "aggregatorCA": bundle.k8s_aggregator}
-        ends = {name: _end(pair.crt) for name, pair in {**pairs, "etcdCA": bundle.etcd}.items()}
-        ends["talosClient"] = _end(self.state.client.decode())
+        expiries = {name: _expiry(pair.crt) for name, pair in {**pairs, "etcdCA": bundle.etcd}.items()}
+        expiries["talosClient"] = _expiry(self.state.client.decode())
         if self.state.kubeconfig:
-            with suppress(CredentialsError):  # a state that was made otherwise may have none
-                ends["kubeconfig"] = _end(Identity.of(self.state.kubeconfig).crt.decode())
-        return ends
+            with suppress(CredentialsError):  # a kubeconfig from another source may have no client certificate
+                expiries["kubeconfig"] = _expiry(Identity.of(self.state.kubeconfig).crt.decode())
+        return expiries
 
     @property
-    def _recorded(self) -> Iterable[str]:
+    def _deployed(self) -> Iterable[str]:
         return self.state.configurations if self.state else ()
 
-    def _same(self, node: Node, one: str, other: str) -> bool:
+    def _is_same(self, node: Node, one: str, other: str) -> bool:
         if one == other:
             return True
         left, right = alike([one, other], str(self.topology.talos_of(node)))
         return left == right
 
 
-def _finals(found: Living, unchecked: Plan, faults: tuple[Finding, ...]) -> dict[str, str]:
-    """Return the configuration of each node; raises CliError with the faults of the files.
+def _render_configs(context: Living, unchecked: Plan, errors: tuple[Finding, ...]) -> dict[str, str]:
+    """Return each node's machine config. Raises CliError if the files have errors.
 
-    The checks take longer than all the rest. They are left out where each is exactly what was checked and applied.
+    Validation takes longer than everything else, so it is skipped if every config equals the one last applied.
     """
-    stack, known = found.stack, found.known
-    if known and not faults:
+    stack, known = context.stack, context.known
+    if known and not errors:
         with suppress(CliError, ConfigError):
             finals = Prepared(stack, unchecked, known.bundle).with_secrets(known).finals()
             if finals == known.configurations:
                 return finals
-    return prepare_by(lambda: checked_plan(unchecked, faults, stack.patches), stack, known).finals()
+    return prepare_by(lambda: checked_plan(unchecked, errors, stack.patches), stack, known).finals()
 
 
-def _with_leaving(topology: Topology, recorded: Container[str]) -> Topology:
-    leaving = [node.model_copy(update={"retire": False}) for node in topology.retiring if node.name in recorded]
-    return topology.model_copy(update={"nodes": (*topology.nodes, *leaving)})
+def _with_retiring(topology: Topology, deployed: Container[str]) -> Topology:
+    retiring = [node.model_copy(update={"retire": False}) for node in topology.retiring if node.name in deployed]
+    return topology.model_copy(update={"nodes": (*topology.nodes, *retiring)})
 
 
-def _end(crt: str) -> datetime:
+def _expiry(crt: str) -> datetime:
     try:
         return end_of(crt)
     except ValueError:

@@ -1,4 +1,4 @@
-"""One look at a cluster after the other, as a table, as JSON or as a page."""
+"""Collect the status, once or in a loop, and print it as a table, JSON or HTML."""
 
 import argparse
 import asyncio
@@ -8,8 +8,7 @@ from concurrent.futures import Future
 from dataclasses import asdict
 from typing import Any
 
-from talos_stacks.cli import backend, state
-from talos_stacks.cli import running_configs as running
+from talos_stacks.cli import backend, running_configs, state
 from talos_stacks.cli.cluster_context import Living, answered, topology_of
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
@@ -20,6 +19,7 @@ from talos_stacks.cli.status.page import page_of
 from talos_stacks.cli.table import table, told
 from talos_stacks.cli.terminal import coloured, paint, say, say_json
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -27,54 +27,54 @@ _COLUMNS = (
     *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),
     *("configuration", "certificateUntil"),
 )
-_ENDPOINT = {True: "answers", False: "does not answer", None: "was not checked"}
+_ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was not checked"}
 
 
-def show(options: argparse.Namespace, stack: StackFile, recorded: Future[backend.Resources] | None) -> int:
-    """Return the exit code. ``recorded`` is the state, which may be under way; None with a talosconfig."""
-    plan, faults = unchecked_plan(topology_of(stack), stack.patches)
-    if recorded is None:
-        found = Living.of(stack, plan.topology, running.talosconfig(options.talosconfig))
+def show(options: argparse.Namespace, stack: StackFile, resources: Future[backend.Resources] | None) -> int:
+    """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig."""
+    plan, errors = unchecked_plan(topology_of(stack), stack.patches)
+    if resources is None:
+        context = Living.of(stack, plan.topology, running_configs.talosconfig(options.talosconfig))
     else:
         needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
         secrets = backend.config(stack) if needs_secrets and stack.may_have_secrets else {}
-        found = Living.of(stack, plan.topology, state.of(stack, recorded.result(), secrets))
-    wanted = Wanted.of(found, plan, faults)
-    return answered(lambda: _show(options, wanted, stack.name, found.credentials))
+        context = Living.of(stack, plan.topology, state.of(stack, resources.result(), secrets))
+    desired = Wanted.of(context, plan, errors)
+    return answered(lambda: _poll_and_print(options, desired, stack.name, context.credentials))
 
 
-async def _show(options: argparse.Namespace, wanted: Wanted, stack: str, credentials: Credentials) -> int:
+async def _poll_and_print(options: argparse.Namespace, desired: Wanted, stack: str, credentials: Credentials) -> int:
     while True:
-        seen = await look(wanted.topology, credentials, wanted.state.config if wanted.state else {})
-        status = Status.of(stack, wanted, seen)
+        observed = await look(desired.topology, credentials, desired.state.config if desired.state else {})
+        status = Status.of(stack, desired, observed)
         if options.watch and options.output == "text" and coloured(sys.stdout):
             sys.stdout.write("\x1b[H\x1b[2J")
         if options.output == "json":
             say_json(asdict(status))
         elif options.output == "html":
-            say(page_of(status, wanted.topology).rstrip())
+            say(page_of(status, desired.topology).rstrip())
         else:
-            for line in _lines(status):
+            for line in _format_status(status):
                 say(line)
         sys.stdout.flush()
         if not options.watch:
             break
         await asyncio.sleep(options.interval)
-    if all(report.unknown for report in seen.machines.values()):
-        raise CliError(f"no machine of {stack} answers")
+    if all(report.unknown for report in observed.machines.values()):
+        raise CliError(f"no node of {stack} is reachable")
     return 2 if status.findings or status.todo else 0
 
 
-def _lines(status: Status) -> Iterator[str]:
-    yield from table([{name: _told(name, row[name]) for name in _COLUMNS} for row in status.nodes])
+def _format_status(status: Status) -> Iterator[str]:
+    yield from table([{name: _format_cell(name, row[name]) for name in _COLUMNS} for row in status.nodes])
     cluster = status.cluster
     yield ""
     yield (
         f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
-        f" {cluster['endpoint']} {_ENDPOINT[cluster['endpointAnswers']]}"
+        f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}"
     )
-    if ends := cluster["certificates"]:
-        yield f"ends: {', '.join(f'{name} {end}' for name, end in ends.items())}"
+    if expiries := cluster["certificates"]:
+        yield f"certificates expire: {', '.join(f'{name} {date}' for name, date in expiries.items())}"
     yield from status.notes
     for finding in status.findings:
         yield paint(finding, "yellow")
@@ -89,8 +89,8 @@ def _etcd_summary(cluster: Mapping[str, Any]) -> str:
         return "etcd has lost quorum"
     if not cluster["members"]:
         return "the etcd members are unknown"
-    return f"etcd has {cluster['members']} members, {cluster['voters']} vote"
+    return f"etcd has {plural(cluster['members'], 'member')}, {cluster['voters']} voting"
 
 
-def _told(name: str, value: Any) -> str:
+def _format_cell(name: str, value: Any) -> str:
     return told(value[:8] or "none" if name == "schematic" and value is not None else value)

@@ -1,4 +1,4 @@
-"""What was seen, as rows, and what of it is not as it should be."""
+"""Turn a cluster's observed state into table rows, findings and pending changes."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.status import gateway
 from talos_stacks.cli.status.collect import Seen
-from talos_stacks.cli.status.desired import IN_STEP, Wanted
+from talos_stacks.cli.status.desired import DIFFERS, IN_STEP, STAGED, Wanted
 from talos_stacks.clients.talos.members import stranger
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.node_status import Report
@@ -15,14 +15,15 @@ from talos_stacks.lifecycle.node.annotations import marker_in
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
 
-_SOON = timedelta(days=30)
+_EXPIRY_WARNING = timedelta(days=30)
 
 
 @dataclass(frozen=True)
 class Status:
-    """One look at a stack. ``findings`` are lines about what is wrong or unknown; ``todo`` is what `up` would do.
+    """A stack's status, as `--output json` prints it.
 
-    ``notes`` name what the role of the credentials cannot check; they are no fault of the cluster.
+    ``findings`` describe what is unhealthy or unknown, and ``todo`` what `up` would do. ``notes`` name what the
+    credentials' role cannot check, which is not a problem of the cluster.
     """
 
     stack: str
@@ -33,66 +34,66 @@ class Status:
     notes: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, stack: str, wanted: Wanted, seen: Seen) -> "Status":
-        """Put it together."""
-        topology = wanted.topology
-        nodes = tuple(_node(node, seen, wanted) for node in topology.nodes)
-        ends = wanted.certificates()
+    def of(cls, stack: str, desired: Wanted, observed: Seen) -> "Status":
+        """Evaluate the observed state against the desired state."""
+        topology = desired.topology
+        nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)
+        expiries = desired.certificates()
         cluster = {
             "name": topology.name,
-            "talos": _running(row["version"] for row in nodes),
-            "kubernetes": _running(row["kubelet"] for row in nodes),
-            "members": len(seen.etcd.etcd.seats),
-            "voters": len(seen.etcd.etcd.voters),
-            "quorum": seen.etcd.etcd.has_quorum,
+            "talos": _distinct_versions(row["version"] for row in nodes),
+            "kubernetes": _distinct_versions(row["kubelet"] for row in nodes),
+            "members": len(observed.etcd.etcd.seats),
+            "voters": len(observed.etcd.etcd.voters),
+            "quorum": observed.etcd.etcd.has_quorum,
             "endpoint": topology.endpoint.url,
-            "endpointAnswers": None if seen.unchecked else seen.kubernetes is not None,
-            "certificates": {name: _day(end) for name, end in ends.items()},
+            "endpointAnswers": None if observed.unchecked else observed.kubernetes is not None,
+            "certificates": {name: _format_date(expiry) for name, expiry in expiries.items()},
         }
         findings = (
-            *_of_files(wanted),
-            *_of_nodes(topology, seen),
-            *gateway.findings(stack, topology, seen.opened, seen.machines),
-            *_of_rows(nodes),
-            *_of_cluster(topology, seen),
-            *_of_ends(ends),
+            *_file_findings(desired),
+            *_node_findings(topology, observed),
+            *gateway.findings(stack, topology, observed.open_ports, observed.machines),
+            *_row_findings(nodes),
+            *_cluster_findings(topology, observed),
+            *_expiry_findings(expiries),
         )
-        notes = (_unchecked(topology, seen),) if seen.unchecked and seen.unchecked.denied else ()
-        return cls(stack, cluster, nodes, findings, tuple(_todo(wanted, seen)), notes)
+        notes = (_unchecked_note(topology, observed),) if observed.unchecked and observed.unchecked.denied else ()
+        return cls(stack, cluster, nodes, findings, tuple(_pending_changes(desired, observed)), notes)
 
 
-def _running(versions: Iterable[str | None]) -> str:
-    return " and ".join(sorted({each for each in versions if each})) or "unknown"
+def _distinct_versions(versions: Iterable[str | None]) -> str:
+    return " and ".join(sorted({version for version in versions if version})) or "unknown"
 
 
-def _todo(wanted: Wanted, seen: Seen) -> Iterator[str]:
-    leaving = wanted.leaving
-    if wanted.state:
-        yield from (f"end the rotation of the {KINDS[kind]}" for kind in wanted.state.rotating)
-    for node in wanted.topology.nodes:
-        found = [] if node.name in leaving else list(wanted.todo(node, seen.machines[node.name]))
-        if (there := (seen.kubernetes or {}).get(node.name)) and marker_in(there.annotations):
-            found.append("end its upgrade")
-        if found:
-            yield f"{node.name}: {', '.join(found)}"
-    yield from (f"{name}: leave the cluster" for name in leaving)
-    yield from _of_kubeadm(wanted.topology, seen)
+def _pending_changes(desired: Wanted, observed: Seen) -> Iterator[str]:
+    leaving = desired.leaving
+    if desired.state:
+        yield from (f"complete the rotation of the {KINDS[kind]}" for kind in desired.state.rotating)
+    for node in desired.topology.nodes:
+        actions = [] if node.name in leaving else list(desired.todo(node, observed.machines[node.name]))
+        if (kubernetes_node := (observed.kubernetes or {}).get(node.name)) and marker_in(kubernetes_node.annotations):
+            actions.append("complete its upgrade")
+        if actions:
+            yield f"{node.name}: {', '.join(actions)}"
+    yield from (f"{name}: remove it from the cluster" for name in leaving)
+    yield from _pending_migrations(desired.topology, observed)
 
 
-def _of_kubeadm(topology: Topology, seen: Seen) -> Iterator[str]:
-    """The machines that are still kubeadm's, and who takes their places."""
-    move = topology.move
-    successors = {node.replaces: node.name for node in move.order} if move else {}
-    members = {seat.member.hostname for seat in seen.etcd.etcd.seats}
-    for old in move.kubeadm.nodes if move else ():
-        if old.name in seen.foreign or (old.is_controlplane and old.name in members):
-            then = f"{successors[old.name]} takes its place" if old.name in successors else "no node replaces it"
-            yield f"{old.name}: is still kubeadm's; {then}"
+def _pending_migrations(topology: Topology, observed: Seen) -> Iterator[str]:
+    """Yield the nodes that still run kubeadm, and their replacements."""
+    migration = topology.migration
+    successors = {node.replaces: node.name for node in migration.order} if migration else {}
+    members = {membership.member.hostname for membership in observed.etcd.etcd.seats}
+    for old in migration.kubeadm.nodes if migration else ():
+        if old.name in observed.foreign or (old.is_controlplane and old.name in members):
+            plan = f"{successors[old.name]} replaces it" if old.name in successors else "no node replaces it"
+            yield f"{old.name}: still runs kubeadm; {plan}"
 
 
-def _node(node: Node, seen: Seen, wanted: Wanted) -> dict[str, Any]:
-    report = seen.machines[node.name]
-    kubernetes = (seen.kubernetes or {}).get(node.name)
+def _node_row(node: Node, observed: Seen, desired: Wanted) -> dict[str, Any]:
+    report = observed.machines[node.name]
+    kubernetes = (observed.kubernetes or {}).get(node.name)
     status = report.status
     return {
         "name": node.name,
@@ -102,108 +103,113 @@ def _node(node: Node, seen: Seen, wanted: Wanted) -> dict[str, Any]:
         "schematic": report.schematic,
         "stage": status.stage.name.lower() if status else "maintenance" if report.maintenance else None,
         "ready": status.ready if status else False if report.maintenance else None,
-        "etcd": _member(node, seen) if node.is_controlplane else "none",
+        "etcd": _etcd_role(node, observed) if node.is_controlplane else "none",
         "time": report.time,
         "kubelet": kubernetes.kubelet if kubernetes else None,
         "kubernetesReady": kubernetes.ready if kubernetes else None,
         "cordoned": kubernetes.unschedulable if kubernetes else None,
-        "configuration": wanted.configuration(node, report),
-        "certificateUntil": _day(report.certificate_until),
+        "configuration": desired.configuration(node, report),
+        "certificateUntil": _format_date(report.certificate_until),
     }
 
 
-def _member(node: Node, seen: Seen) -> str | None:
-    """What the member of a control plane is: leader, voter, learner or none; None where that is unknown."""
-    if not seen.etcd.etcd.seats:
-        return seen.etcd.role_on(node.name)
-    seat = next((each for each in seen.etcd.etcd.seats if each.view and each.view.name == node.name), None)
-    return seen.etcd.role_of(seat) if seat else "none"
+def _etcd_role(node: Node, observed: Seen) -> str | None:
+    """Return a control plane's etcd role: leader, voter, learner or none. Return None if it is unknown."""
+    if not observed.etcd.etcd.seats:
+        return observed.etcd.role_on(node.name)
+    membership = next(
+        (candidate for candidate in observed.etcd.etcd.seats if candidate.view and candidate.view.name == node.name),
+        None,
+    )
+    return observed.etcd.role_of(membership) if membership else "none"
 
 
-def _of_files(wanted: Wanted) -> Iterator[str]:
-    if wanted.faults:
-        yield f"the files have faults, so what `up` would do is not known: {wanted.faults}; see `talos-stacks check`"
-    for name in wanted.missing:
-        yield f"{name} is in the state and not in the stack file: a preview says what to do"
+def _file_findings(desired: Wanted) -> Iterator[str]:
+    if desired.error_summary:
+        yield f"the files have errors, so changes are unknown: {desired.error_summary}; see `talos-stacks check`"
+    for name in desired.missing:
+        yield f"{name} is in the state but not in the stack file; run a preview for the fix"
 
 
-def _of_nodes(topology: Topology, seen: Seen) -> Iterator[str]:
-    """What machines say that is wrong, and those that say nothing, of which nothing is known."""
+def _node_findings(topology: Topology, observed: Seen) -> Iterator[str]:
+    """Yield the problems that nodes report, and the nodes that do not respond."""
     for node in topology.nodes:
-        report = seen.machines[node.name]
+        report = observed.machines[node.name]
         if report.unknown:
             yield f"{node.name} is {'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
-        elif why := _not_ready(report):
-            yield f"{node.name} is {why}"
+        elif problem := _readiness_problem(report):
+            yield f"{node.name} is {problem}"
         if report.time is False:
-            yield f"{node.name}: its time is not synchronised"
+            yield f"{node.name}: its clock is not synchronized"
 
 
-def _not_ready(report: Report) -> str:
+def _readiness_problem(report: Report) -> str:
     status = report.status
     if status is None:
-        return "unknown: it does not say what stage it is in"
+        return "unknown: it did not report its stage"
     if status.stage is Stage.RUNNING and status.ready:
         return ""
     reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
     return f"{status.stage.name.lower()} and not ready" + (f" ({reasons})" if reasons else "")
 
 
-def _of_rows(nodes: tuple[Mapping[str, Any], ...]) -> Iterator[str]:
+def _row_findings(nodes: tuple[Mapping[str, Any], ...]) -> Iterator[str]:
     for row in nodes:
         if row["configuration"] not in (None, IN_STEP):
-            yield f"{row['name']}: its configuration is {_CONFIGURATION[row['configuration']]}"
+            yield f"{row['name']}: its machine config {_CONFIG_PROBLEMS[row['configuration']]}"
         if row["kubernetesReady"] is False:
             yield f"{row['name']}: its Node is not ready"
         if row["cordoned"]:
             yield f"{row['name']}: its Node is cordoned"
 
 
-_CONFIGURATION = {
-    "staged": "staged: it takes what was applied with its next reboot",
-    "differs": "not what was applied last: somebody else changed it; `talos-stacks diff` says what",
+_CONFIG_PROBLEMS = {
+    STAGED: "is staged, and takes effect at the next reboot",
+    DIFFERS: "was changed outside Pulumi; see `talos-stacks diff`",
 }
 
 
-def _of_cluster(topology: Topology, seen: Seen) -> Iterator[str]:
-    etcd = seen.etcd.etcd
-    told = {name for name, report in seen.machines.items() if report.unknown}
-    # Without the keys in the state nobody can ask them: then they are among the strangers.
-    old = {node.name for node in topology.move.control_planes} if topology.move else set()
-    known = [stranger(seat, etcd) for seat in etcd.strangers if seat.member.hostname in old]
+def _cluster_findings(topology: Topology, observed: Seen) -> Iterator[str]:
+    etcd = observed.etcd.etcd
+    already_reported = {name for name, report in observed.machines.items() if report.unknown}
+    # kubeadm's members can only be queried with the keys in the state. Without those, they appear as unknown members.
+    kubeadm_names = {node.name for node in topology.move.control_planes} if topology.move else set()
+    expected = [
+        stranger(membership, etcd) for membership in etcd.strangers if membership.member.hostname in kubeadm_names
+    ]
     for reason in etcd.doubts():
-        if reason.unknown not in told and reason not in known:
+        if reason.unknown not in already_reported and reason not in expected:
             yield f"etcd: {reason.words}; {reason.cure}"
     for view in etcd.not_voting:
         if view.up is not None and etcd.seats:
-            yield f"etcd: {view.name} does not vote: {view.said or 'it is no member'}"
-    for alarm in seen.etcd.alarms or ():
-        yield f"etcd: the alarm {alarm.kind} is raised; `talos-stacks etcd status` says more"
-    yield from _of_kubernetes(topology, seen)
+            yield f"etcd: {view.name} is not a voting member: {view.said or 'it is not in the member list'}"
+    for alarm in observed.etcd.alarms or ():
+        yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"
+    yield from _kubernetes_findings(topology, observed)
 
 
-def _unchecked(topology: Topology, seen: Seen) -> str:
-    return f"{topology.endpoint.url} was not checked, so Nodes are unknown: {seen.why}"
+def _unchecked_note(topology: Topology, observed: Seen) -> str:
+    return f"{topology.endpoint.url} was not checked, so Nodes are unknown: {observed.kubernetes_error}"
 
 
-def _of_kubernetes(topology: Topology, seen: Seen) -> Iterator[str]:
-    if seen.unchecked:
-        if not seen.unchecked.denied:
-            yield _unchecked(topology, seen)
+def _kubernetes_findings(topology: Topology, observed: Seen) -> Iterator[str]:
+    if observed.unchecked:
+        if not observed.unchecked.denied:
+            yield _unchecked_note(topology, observed)
         return
-    if seen.kubernetes is None:
-        yield f"{topology.endpoint.url} does not answer, so Nodes are unknown: {seen.why}"
+    if observed.kubernetes is None:
+        yield f"{topology.endpoint.url} is unreachable, so Nodes are unknown: {observed.kubernetes_error}"
         return
     for node in topology.nodes:
-        if node.name not in seen.kubernetes:
-            yield f"{node.name}: Kubernetes has no Node of it"
+        if node.name not in observed.kubernetes:
+            yield f"{node.name}: it has no Kubernetes Node"
 
 
-def _of_ends(ends: Mapping[str, datetime]) -> Iterator[str]:
-    for name, end in ends.items():
-        if end - datetime.now(UTC) < _SOON:
-            yield f"{name} ends on {_day(end)}"
+def _expiry_findings(expiries: Mapping[str, datetime]) -> Iterator[str]:
+    for name, expiry in expiries.items():
+        if expiry - datetime.now(UTC) < _EXPIRY_WARNING:
+            yield f"{name} expires on {_format_date(expiry)}"
 
 
-def _day(end: datetime | None) -> str | None:
-    return f"{end:%Y-%m-%d}" if end else None
+def _format_date(expiry: datetime | None) -> str | None:
+    return f"{expiry:%Y-%m-%d}" if expiry else None

@@ -1,39 +1,39 @@
-"""Machines that are open to the Internet, as the cloud knows it now, whoever opened them."""
+"""Report the nodes that a gateway exposes to the Internet, whoever opened the ports."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from talos_stacks.clients.talos.node_status import Report
-from talos_stacks.pulumi_cli import port_forwards as door
+from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.topology import Topology
 
 
 @dataclass(frozen=True)
-class Opened:
-    """Since when which machine is open, by its address; ``unknown`` tells why that is not known."""
+class OpenPorts:
+    """The time since which each node is exposed, by address. ``error`` is set if the gateway could not be queried."""
 
     since: Mapping[str, str] = field(default_factory=dict)
-    unknown: str = ""
+    error: str = ""
 
 
-async def look(topology: Topology, secrets: Mapping[str, str]) -> Opened:
-    """Ask the cloud, with the secrets of the stack."""
+async def look(topology: Topology, secrets: Mapping[str, str]) -> OpenPorts:
+    """Query the gateway with the cloud credentials in ``secrets``."""
     try:
-        return Opened(await door.opened(topology, secrets))
-    except door.DoorError as error:
-        return Opened(unknown=str(error))
+        return OpenPorts(await port_forwards.open_since(topology, secrets))
+    except port_forwards.PortForwardError as error:
+        return OpenPorts(error=str(error))
 
 
-def findings(stack: str, topology: Topology, opened: Opened, reports: Mapping[str, Report]) -> Iterator[str]:
-    """Say what is open, and which machines would take a configuration from anybody."""
-    if opened.unknown:
-        yield f"whether machines are open to the Internet is unknown: {opened.unknown}"
-    found = [node.name for node in topology.nodes if str(node.address) in opened.since]
-    if found:
-        cure = f"`make recover STACK={stack}` shuts them, unless a run is at work"
+def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Mapping[str, Report]) -> Iterator[str]:
+    """Yield findings for exposed nodes, and for those that would accept a machine config from anyone."""
+    if open_ports.error:
+        yield f"cannot check whether nodes are open to the Internet: {open_ports.error}"
+    exposed = [node.name for node in topology.nodes if str(node.address) in open_ports.since]
+    if exposed:
+        cure = f"unless an update is running, close the ports with `make recover STACK={stack}`"
         if topology.platform.door is True:
-            cure = "write platform.talosApi.open: false or during-up when that is not needed any more"
-        yield f"open to the whole Internet since {min(opened.since.values())}: {', '.join(found)}; {cure}"
-    for name in found:
+            cure = "set platform.talosApi.open to false or during-up when this is no longer needed"
+        yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {cure}"
+    for name in exposed:
         if reports[name].maintenance:
-            yield f"{name}: takes its configuration from anybody who finds its port"
+            yield f"{name}: is in maintenance mode, and accepts a machine config from anyone who finds its port"

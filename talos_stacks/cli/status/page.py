@@ -1,4 +1,4 @@
-"""The same as a page, for people who have no terminal at hand."""
+"""Render a cluster's status as an HTML page."""
 
 from datetime import UTC, datetime
 
@@ -6,6 +6,7 @@ from talos_stacks.cli.diagram import picture
 from talos_stacks.cli.html_report import Page, html
 from talos_stacks.cli.status.evaluate import Status
 from talos_stacks.cli.table import told
+from talos_stacks.findings import plural
 from talos_stacks.topology import Topology
 
 _COLUMNS = {
@@ -18,24 +19,18 @@ _COLUMNS = {
 
 
 def page_of(status: Status, topology: Topology) -> str:
-    """Return the page of one look at a cluster."""
+    """Return the HTML page for a status."""
     return html(
         Page(
-            about=f"What its machines said on {datetime.now(UTC):%Y-%m-%d at %H:%M} UTC",
+            about=f"Status reported by the nodes on {datetime.now(UTC):%Y-%m-%d at %H:%M} UTC",
             is_well=not status.findings,
-            verdict=_verdict(status),
+            verdict=plural(len(status.findings), "finding") if status.findings else "healthy",
             cluster=picture(topology).value(),
             states={row["name"]: row["stage"] or "unknown" for row in status.nodes},
             findings=(*status.findings, *status.notes, *(f"`up` would still: {line}" for line in status.todo)),
             rows=[
-                {"machine": row["name"], **{title: told(row[name]) for name, title in _COLUMNS.items()}}
+                {"node": row["name"], **{title: told(row[name]) for name, title in _COLUMNS.items()}}
                 for row in status.nodes
             ],
         )
     )
-
-
-def _verdict(status: Status) -> str:
-    if not status.findings:
-        return "all is well"
-    return "1 finding" if len(status.findings) == 1 else f"{len(status.findings)} findings"

@@ -1,4 +1,4 @@
-"""Building one Go program from a folder that pins it, once per user even when several runs want it at the same time."""
+"""Build a pinned Go program once per user, even if several processes need it at the same time."""
 
 import os
 import shutil
@@ -11,12 +11,12 @@ from pathlib import Path
 
 from talos_stacks.pulumi_cli.locks import hold
 
-EVERY = 100
-"""Off a terminal, one line of progress for so many packages."""
+_PROGRESS_INTERVAL = 100
+"""The number of packages per progress line when stderr is not a terminal."""
 
 
 class ToolError(Exception):
-    """A program that is neither there nor can be built; the text says what to do."""
+    """A tool is missing and cannot be built. The message includes the fix."""
 
 
 @dataclass(frozen=True)
@@ -24,77 +24,77 @@ class Plan:
     """One program to build."""
 
     folder: Path
-    """Where go.mod and go.sum pin it."""
+    """The folder with go.mod and go.sum."""
     package: str
     program: Path
-    """The file that it becomes."""
+    """The path of the resulting binary."""
     linker: str
-    """Flags for the linker, or empty."""
+    """Linker flags, if any."""
     duration: str
-    """How long it takes on two cores."""
+    """The approximate build time on two cores, as text."""
     reason: str
-    """Why the one on PATH is not taken."""
+    """Why the program on PATH cannot be used."""
 
 
 def build(plan: Plan, report: Callable[[str], None]) -> None:
-    """Build a program, whose file appears only when it is whole; raises ToolError, which says what to do."""
+    """Build a program. The binary appears atomically. Raises ToolError."""
     program = plan.program
     program.parent.mkdir(parents=True, exist_ok=True)
-    with hold(program.parent / ".lock", lambda: report(f"==> waiting: another run builds {program.name}")):
+    with hold(program.parent / ".lock", lambda: report(f"==> waiting: another process is building {program.name}")):
         if program.exists():
             return
         compiler = shutil.which("go")
         if not compiler:
             raise ToolError(
-                f"{plan.reason}, and Go, which would build {program.name}, is missing: install Go"
-                f" ({wanted_go(plan.folder)} or newer, https://go.dev/dl), or a version of {program.name} that fits"
+                f"{plan.reason}, and Go is not available to build {program.name}; install Go"
+                f" ({_required_go_version(plan.folder)} or newer, https://go.dev/dl), or a supported {program.name}"
             )
         report(f"==> building {program.parent.name}, once, about {plan.duration} on two cores")
-        unfinished = program.with_name(f".{program.name}.{os.getpid()}")
-        # What only a debugger needs is left out: the build is faster, and the program smaller.
+        temporary = program.with_name(f".{program.name}.{os.getpid()}")
+        # Without debug information, the build is faster and the binary smaller.
         flags = ["-gcflags=all=-dwarf=false", "-ldflags", f"-s -w {plan.linker}"]
-        command = [compiler, "build", "-v", "-o", str(unfinished), *flags, plan.package]
+        command = [compiler, "build", "-v", "-o", str(temporary), *flags, plan.package]
         try:
-            run(command, plan.folder, report)
-            unfinished.replace(program)
+            _run_go(command, plan.folder, report)
+            temporary.replace(program)
         finally:
-            unfinished.unlink(missing_ok=True)
+            temporary.unlink(missing_ok=True)
         report(f"==> {program}")
 
 
-def run(command: list[str], folder: Path, report: Callable[[str], None]) -> None:
-    """Run a Go command with what is pinned and show how far it is; raises ToolError with the end of what it said."""
+def _run_go(command: list[str], folder: Path, report: Callable[[str], None]) -> None:
+    """Run a Go command with the pinned modules and report its progress. Raises ToolError with its last lines."""
     flags = " ".join(word for word in os.environ.get("GOFLAGS", "").split() if not word.startswith("-mod"))
     environment = os.environ | {"GOFLAGS": f"{flags} -mod=readonly -buildvcs=false".strip(), "GOWORK": "off"}
     try:
         with subprocess.Popen(
             command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as process:
-            last = deque(progress(process.stdout or (), report), maxlen=12)
+            last_lines = deque(_report_progress(process.stdout or (), report), maxlen=12)
     except OSError as error:
         raise ToolError(
-            f"{command[0]} is on PATH and cannot be started ({error.strerror}); repair it, or install Go"
+            f"{command[0]} is on PATH but cannot be started ({error.strerror}); repair or reinstall Go"
         ) from error
     if process.returncode:
-        raise ToolError("the build failed; the last lines were:\n  " + "\n  ".join(last))
+        raise ToolError("the build failed; the last lines were:\n  " + "\n  ".join(last_lines))
 
 
-def progress(lines: Iterable[str], report: Callable[[str], None]) -> Iterator[str]:
-    """Pass ``lines`` on and show them: all on one line of a terminal, elsewhere one in a hundred."""
-    terminal = sys.stderr.isatty()
+def _report_progress(lines: Iterable[str], report: Callable[[str], None]) -> Iterator[str]:
+    """Yield ``lines`` and report them: on one updating line on a terminal, and every hundredth line elsewhere."""
+    is_terminal = sys.stderr.isatty()
     for count, line in enumerate((line.rstrip() for line in lines), start=1):
-        if terminal:
+        if is_terminal:
             sys.stderr.write(f"\r\033[K  {count:5} {line[:90]}")
             sys.stderr.flush()
-        elif count % EVERY == 0:
+        elif count % _PROGRESS_INTERVAL == 0:
             report(f"  {count:5} {line}")
         yield line
-    if terminal:
+    if is_terminal:
         sys.stderr.write("\r\033[K")
 
 
-def wanted_go(folder: Path) -> str:
-    """Return the Go version that the folder's go.mod asks for."""
+def _required_go_version(folder: Path) -> str:
+    """Return the Go version that the folder's go.mod requires."""
     for line in (folder / "go.mod").read_text().splitlines():
         if line.startswith("go "):
             return line.removeprefix("go ")

@@ -1,4 +1,4 @@
-"""The platforms that want money. A new one is a module here, a line in this table, and a price list."""
+"""The platforms with prices. To add one, write a module here, an entry in ``PLATFORMS`` and a price list."""
 
 from collections.abc import Iterable, Mapping
 from typing import Protocol
@@ -8,14 +8,14 @@ from talos_stacks.cli.cost.platforms import scaleway
 from talos_stacks.topology import Topology
 
 
-class Charging(Protocol):
-    """One module of this folder."""
+class PricedPlatform(Protocol):
+    """The interface of a platform module."""
 
     def place(self, topology: Topology) -> str:
-        """Return where everything is made, as the names of the price lists have it."""
+        """Return the stack's location, as it appears in the price list's file name."""
 
     def parts(self, topology: Topology) -> Iterable[Part]:
-        """Return what is made and has a price by the month."""
+        """Return the resources that have a monthly price."""
 
 
-PLATFORMS: Mapping[str, Charging] = {"scaleway": scaleway}
+PLATFORMS: Mapping[str, PricedPlatform] = {"scaleway": scaleway}

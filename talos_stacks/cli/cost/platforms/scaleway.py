@@ -1,4 +1,4 @@
-"""Scaleway: Instances with their volumes and boot images, the public gateway, the load balancer, and a foundation."""
+"""Billable Scaleway resources: Instances, volumes, boot images, the gateway, the load balancer and a foundation."""
 
 from collections.abc import Iterable, Iterator
 
@@ -10,8 +10,8 @@ from talos_stacks.topology.platforms.scaleway.node import BlockVolume
 
 _BLOCK_STORAGE = "Block Storage {}K"
 _OBJECT_STORAGE = "Object Storage"
-_SECRET = "Secret Manager"  # noqa: S105 - a product
-_ROOT = {"sbs_volume": _BLOCK_STORAGE.format(5), "l_ssd": "Local Storage"}
+_SECRET = "Secret Manager"  # noqa: S105 - a product name
+_ROOT_VOLUME_PRODUCTS = {"sbs_volume": _BLOCK_STORAGE.format(5), "l_ssd": "Local Storage"}
 
 
 def place(topology: Topology) -> str:
@@ -20,7 +20,7 @@ def place(topology: Topology) -> str:
 
 
 def parts(topology: Topology) -> Iterator[Part]:
-    """Yield what the Instances share, then each with what belongs to it alone."""
+    """Yield the shared resources, then each Instance with its volumes."""
     settings = _settings(topology)
     if settings.makes_a_network:
         yield Part("gateway", settings.gateway.type)
@@ -32,12 +32,12 @@ def parts(topology: Topology) -> Iterator[Part]:
         if isinstance(node, ScalewayNode):
             yield Part(node.name, node.type)
             root = settings.root_volume_of(node)
-            yield Part(f"{node.name} root volume", _ROOT[root.type], root.size)
-            yield from (_volume(f"{node.name} {name}", each) for name, each in _volumes(node))
+            yield Part(f"{node.name} root volume", _ROOT_VOLUME_PRODUCTS[root.type], root.size)
+            yield from (_volume(f"{node.name} {name}", volume) for name, volume in _volumes(node))
 
 
 def below(foundation: Foundation) -> Iterator[Part]:
-    """Yield what a cluster stands on, as far as it is made."""
+    """Yield the resources that a foundation creates. Existing ones that it references by id are left out."""
     gateway, database = foundation.gateway, foundation.database
     if gateway and not gateway.id:
         yield Part("gateway", gateway.type)
@@ -48,14 +48,14 @@ def below(foundation: Foundation) -> Iterator[Part]:
             yield Part("database volume", _BLOCK_STORAGE.format(database.volume.iops // 1000), database.volume.size)
     if database and not database.password.secret:
         yield Part("database password", _SECRET)
-    yield from (Part(f"bucket {name}", _OBJECT_STORAGE) for name, each in foundation.buckets.items() if not each.id)
+    yield from (Part(f"bucket {name}", _OBJECT_STORAGE) for name, bucket in foundation.buckets.items() if not bucket.id)
     if foundation.registry and not foundation.registry.id:
         yield Part("registry", "Container Registry")
-    yield from (Part(f"secret {name}", _SECRET) for name, each in foundation.secrets.items() if not each.id)
+    yield from (Part(f"secret {name}", _SECRET) for name, secret in foundation.secrets.items() if not secret.id)
 
 
 def _boot_images(topology: Topology) -> Iterable[str]:
-    """Return a name for each image that is made: those that differ in their name alone are one."""
+    """Return one name per boot image. Images that differ only in name are built once."""
     distinct = {
         (Schematic.of(topology.image_of(node)).id, topology.architecture_of(node)): node.image
         for node in topology.nodes
@@ -74,5 +74,5 @@ def _volume(name: str, volume: BlockVolume) -> Part:
 
 
 def _settings(topology: Topology) -> ScalewaySettings:
-    assert isinstance(topology.platform, ScalewaySettings)  # noqa: S101 - PLATFORMS has chosen this module by its kind
+    assert isinstance(topology.platform, ScalewaySettings)  # noqa: S101 - PLATFORMS selected this module by kind
     return topology.platform

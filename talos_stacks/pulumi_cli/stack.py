@@ -1,0 +1,105 @@
+"""Run the Pulumi CLI without prompts and capture its output."""
+
+import json
+import os
+import subprocess
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+MEMBERSHIP_TYPE = "talos-lifecycle:index:Membership"
+"""The type token of the resource that every node has in the state."""
+
+Result = subprocess.CompletedProcess[str]
+
+
+class PulumiError(Exception):
+    """A Pulumi command failed or was not safe to run. The message gives the reason and the fix."""
+
+
+def run_pulumi(
+    executable: Path,
+    *arguments: str,
+    folder: Path | None = None,
+    stdin: str = "",
+    environment: Mapping[str, str] | None = None,
+    timeout: float | None = None,
+) -> Result:
+    """Run ``pulumi ARGUMENTS``, whatever its exit code. Raises OSError and subprocess.TimeoutExpired."""
+    return subprocess.run(
+        [str(executable), *arguments, "--non-interactive", "--color", "never"],
+        cwd=folder,
+        env={**(environment or os.environ), "PULUMI_SKIP_UPDATE_CHECK": "true"},
+        input=stdin,
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        check=False,
+    )
+
+
+def combined_output(result: Result) -> str:
+    """Return a command's stdout and stderr. Never show this for a command that ran with ``--show-secrets``."""
+    return "\n".join(part.strip() for part in (result.stdout, result.stderr) if part.strip())
+
+
+def parse_json(output: str) -> dict[str, Any]:
+    """Return the first JSON object in Pulumi's output, which may also contain warnings. Raises ValueError."""
+    parsed: dict[str, Any] = json.JSONDecoder().raw_decode(output, output.index("{"))[0]
+    return parsed
+
+
+@dataclass(frozen=True)
+class PulumiStack:
+    """One stack, accessed through the Pulumi CLI. ``folder`` defaults to the current directory."""
+
+    executable: Path
+    name: str
+    folder: Path | None = None
+
+    def run(
+        self,
+        *arguments: str,
+        stdin: str = "",
+        environment: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+    ) -> Result:
+        """Run ``pulumi ARGUMENTS`` on this stack, whatever its exit code."""
+        return run_pulumi(
+            self.executable,
+            *(*arguments, "--stack", self.name),
+            folder=self.folder,
+            stdin=stdin,
+            environment=environment,
+            timeout=timeout,
+        )
+
+    def deployment(self) -> dict[str, Any]:
+        """Return the state, with its secrets encrypted. Raises PulumiError."""
+        return parse_json(self._run_checked("stack", "export")).get("deployment") or {}
+
+    def config(self, *options: str) -> dict[str, Any]:
+        """Return the config, or nothing if it cannot be read. The option ``--show-secrets`` decrypts it."""
+        result = self.run("config", "--json", *options)
+        return {} if result.returncode else parse_json(result.stdout)
+
+    def backend_url(self) -> str:
+        """Return the URL of the state backend, or "" if the user is not logged in."""
+        result = run_pulumi(self.executable, "whoami", "--json", folder=self.folder)
+        return "" if result.returncode else str(parse_json(result.stdout)["url"])
+
+    def import_state(self, deployment: dict[str, Any]) -> None:
+        """Replace the state, and create the stack if it is missing. Raises PulumiError."""
+        self.run("stack", "init")  # fails harmlessly if the stack exists
+        self._run_checked("stack", "import", "--force", stdin=json.dumps({"version": 3, "deployment": deployment}))
+
+    def unlock(self) -> None:
+        """Remove all of the stack's locks. Raises PulumiError."""
+        self._run_checked("cancel", "--yes")
+
+    def _run_checked(self, *arguments: str, stdin: str = "") -> str:
+        result = self.run(*arguments, stdin=stdin)
+        if result.returncode:
+            raise PulumiError(combined_output(result))
+        return result.stdout
