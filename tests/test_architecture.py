@@ -104,9 +104,7 @@ def test_program_uses_nothing_that_windows_lacks():
         names = {node.attr for node in syntax(path) if isinstance(node, ast.Attribute)}
         return imports(path) & POSIX_MODULES | names & POSIX_NAMES
 
-    portable = set(files("__main__", *PACKAGES)) - set(
-        files("talos_stacks.simulator", "tools", "talos_stacks.pulumi_cli.locks")
-    )
+    portable = set(files("__main__", *PACKAGES)) - set(files("talos_stacks.simulator", "tools"))
     assert {path: posix_only(path) for path in portable if posix_only(path)} == {}
 
 
