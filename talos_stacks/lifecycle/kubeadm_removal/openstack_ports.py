@@ -47,7 +47,9 @@ class Place:
         cloud, address = self._session.cloud, self._machine.address
         reused_port = cloud.ports.get(address)
         by_address = f"fixed_ips=subnet_id%3D{cloud.subnet}&fixed_ips=ip_address%3D{address}"
-        matches = await self._list("network", f"/v2.0/ports?{f'id={reused_port}' if wanted else there}", "ports")
+        matches = await self._list(
+            "network", f"/v2.0/ports?{f'id={reused_port}' if reused_port else by_address}", "ports"
+        )
         if reused_port and not matches:
             raise Refused(
                 f"port {reused_port} does not exist: OpenStack deletes a port that it created together with a server;"

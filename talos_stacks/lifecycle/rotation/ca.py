@@ -35,7 +35,7 @@ async def rotate(
 ) -> None:
     """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises Refused.
 
-    ``tokens`` has every token that the cluster has had, the new one last. Nodes in maintenance mode are skipped, because
+    ``tokens`` has every token the cluster has had, the new one last. Nodes in maintenance mode are skipped, because
     their first config has the new secrets. Nodes named in ``leaving`` are skipped if they are unreachable.
     """
     patience = Patience(timeout=timeout, report=report)

@@ -25,7 +25,7 @@ _IMAGE_DELETED = "not found in containerd store"
 async def bring(release: Release, credentials: Credentials, report: Report, *, adopt: bool) -> Mapping[str, str]:
     """Upgrade the node, or resume its upgrade. Raises Refused.
 
-    ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config then
+    ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config
     installs the target, unless Talos is already on its disk. In that case the node joins with the version and schematic
     on its disk, which are returned. Otherwise the result is empty.
     """
