@@ -89,7 +89,7 @@ def run(options: argparse.Namespace) -> int:
         raise CliError(f"{stack.name}: {error}") from None
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
     endpoints = [
-        address_map.stack_state(str(address), PORT) or str(address) for address in topology.talosconfig_endpoints
+        address_map.known(str(address), PORT) or str(address) for address in topology.talosconfig_endpoints
     ]
     entry = _audit_entry(options, stack.name, topology, issued, account)
     audit_log = audit.note(entry)

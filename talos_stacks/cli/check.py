@@ -187,7 +187,7 @@ def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Fi
 def _format_results(results: list[_StackResult], project_findings: tuple[Finding, ...]) -> Iterator[str]:
     for result in results:
         yield f"{result.name}: {_format_count(len(result.findings))}"
-        for finding in result.finding:
+        for finding in result.findings:
             yield f"  {finding}"
     if project_findings:
         yield f"no stack: {_format_count(len(project_findings))}"

@@ -73,7 +73,7 @@ def node_of(topology: Topology, name: str) -> Node:
 
 def membership_of(topology: Topology, node: Node, labels: tuple[str, ...]) -> Membership:
     """Return the inputs for removing a node. ``labels`` are the system partitions to wipe."""
-    migration = topology.migration
+    migration = topology.move
     control_planes: list[Node | KubeadmNode] = [
         *topology.controlplanes,
         *(migration.control_planes if migration else ()),

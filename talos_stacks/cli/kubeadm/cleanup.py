@@ -75,7 +75,7 @@ def _evaluate(
 
 
 def _find_blockers(context: Living, members: Etcd, leftovers: Leftovers) -> Iterator[str]:
-    migration = context.topology.migration
+    migration = context.topology.move
     for node in migration.later if migration else ():
         yield f"{node.name} has not joined yet, because it comes after `kubeadm.upTo`"
     for name in leftovers.machines:

@@ -82,7 +82,7 @@ def _pending_changes(desired: Wanted, observed: Seen) -> Iterator[str]:
 
 def _pending_migrations(topology: Topology, observed: Seen) -> Iterator[str]:
     """Yield the nodes that still run kubeadm, and their replacements."""
-    migration = topology.migration
+    migration = topology.move
     successors = {node.replaces: node.name for node in migration.order} if migration else {}
     members = {membership.member.hostname for membership in observed.etcd.etcd.seats}
     for old in migration.kubeadm.nodes if migration else ():
