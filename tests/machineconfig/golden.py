@@ -1,4 +1,4 @@
-"""The golden files: every patch and the final configuration of every node of these stacks, byte for byte."""
+"""Build the golden files: the rendered patches and the final config of every node of the example stacks."""
 
 from pathlib import Path
 
@@ -17,25 +17,25 @@ FOLDER = ROOT / "tests" / "golden" / "render"
 FINAL = ROOT / "tests" / "golden" / "final"
 _NAMES = ("documents-alone", "ipv6-alone", "ipv6-first", "mirrors-with-paths", "mixed-architectures")
 EXAMPLES = [HERE / "valid" / f"{name}.yaml" for name in _NAMES]
-"""What no stack of the repo has."""
+"""Fixtures with features that none of the example stacks has."""
 
 
 def stacks() -> dict[str, Topology]:
-    """The topologies of the repo's stack files, and of the examples, by stack."""
-    found = {}
+    """Return the topologies of the example stacks and of those fixtures, by name."""
+    topologies = {}
     for path in (*clusters(), *EXAMPLES):
         config = YAML(typ="safe", pure=True).load(path.read_text(encoding="utf-8"))["config"]
-        found[path.stem.removeprefix("Pulumi.")] = load(config["talos-stacks:cluster"])
-    return found
+        topologies[path.stem.removeprefix("Pulumi.")] = load(config["talos-stacks:cluster"])
+    return topologies
 
 
 def everything() -> dict[Path, dict[Path, str]]:
-    """What every golden file must hold, by the folder of its kind. A secret stands in it as a mark."""
+    """Return the expected contents of every golden file, by directory. Secrets appear as markers."""
     return {FOLDER: renderings(), FINAL: finals()}
 
 
 def renderings() -> dict[Path, str]:
-    """The patches of each node in one file."""
+    """Return one file per node with all its rendered patches."""
     files = {}
     for stack, topology in stacks().items():
         for name, patches in patches_of(topology).items():
@@ -45,7 +45,7 @@ def renderings() -> dict[Path, str]:
 
 
 def finals() -> dict[Path, str]:
-    """The final configuration of each node."""
+    """Return one file per node with its final config."""
     files = {}
     for stack, topology in stacks().items():
         for name, patches in patches_of(topology).items():
@@ -56,5 +56,5 @@ def finals() -> dict[Path, str]:
 
 
 def patches_of(topology: Topology) -> dict[str, tuple[Patch, ...]]:
-    """Each node's patches."""
+    """Return each node's rendered patches."""
     return render_cluster(topology, root=PATCHES)

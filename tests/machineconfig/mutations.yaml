@@ -1,14 +1,15 @@
-# Good stacks changed in one thing each, and the one line with which each is refused: one for every check at least.
-# `stack` is a variant in test_mutations.py; the files are added to the repo's patches; what `warns` is not refused.
+# Each entry changes one thing in a valid stack and gives the single finding that results. `rule` is the check id.
+# `stack` names a variant in test_mutations.py, `files` are added to the built-in patches, and `warns` marks a warning.
 - rule: yaml
   line: >-
-    patches/all/70-x.yaml:1 (cp1, w1): is not YAML: did not find expected node content; correct it [yaml]
+    patches/all/70-x.yaml:1 (cp1, w1): is not valid YAML: did not find expected node content; fix the syntax
+    [yaml]
   files:
     all/70-x.yaml: |
       machine: [
 - rule: key-twice
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.sysctls.vm.max_map_count is set a second time, after line 3; keep
+    patches/worker/70-x.yaml:4 (w1): duplicate key machine.sysctls.vm.max_map_count, first set on line 3; remove
     one of them [key-twice]
   files:
     worker/70-x.yaml: |
@@ -18,30 +19,29 @@
           vm.max_map_count: "2"
 - rule: mapping
   line: >-
-    patches/worker/70-x.yaml:1 (w1): is not a mapping; write it as a fragment of the machine configuration, such
-    as machine: {install: {disk: /dev/vda}} [mapping]
+    patches/worker/70-x.yaml:1 (w1): is not a mapping; write it as a strategic merge patch, such as machine:
+    {install: {disk: /dev/vda}} [mapping]
   files:
     worker/70-x.yaml: |
       just text
 - rule: json-patch
   line: >-
-    patches/worker/70-x.yaml:1 (w1): is a JSON patch; from contract v1.12 on (here v1.13) a configuration has
-    several documents, and Talos takes no JSON patches for them; write it as a fragment of the machine
-    configuration, such as machine: {install: {disk: /dev/vda}} [json-patch]
+    patches/worker/70-x.yaml:1 (w1): is a JSON patch, which Talos cannot apply to the multi-document configs of
+    contract v1.12 and later (using v1.13); write it as a strategic merge patch, such as machine: {install: {disk:
+    /dev/vda}} [json-patch]
   files:
     worker/70-x.yaml: |
       [{"op": "replace", "path": "/machine/install/disk", "value": "/dev/vda"}]
 - rule: kind-and-version
   line: >-
-    patches/worker/70-x.yaml:1 (w1): TimeSyncConfig has no apiVersion; add apiVersion: v1alpha1
-    [kind-and-version]
+    patches/worker/70-x.yaml:1 (w1): TimeSyncConfig has no apiVersion; add apiVersion: v1alpha1 [kind-and-version]
   files:
     worker/70-x.yaml: |
       kind: TimeSyncConfig
       enabled: true
 - rule: unknown-kind
   line: >-
-    patches/worker/70-x.yaml:2 (w1): Talos knows no document of kind TimeSyncConf; write TimeSyncConfig
+    patches/worker/70-x.yaml:2 (w1): unknown document kind TimeSyncConf; did you mean "TimeSyncConfig"?
     [unknown-kind]
   files:
     worker/70-x.yaml: |
@@ -50,8 +50,8 @@
       enabled: true
 - rule: unknown-kind
   line: >-
-    patches/worker/70-x.yaml:2 (w1): SysctlConfig is known since Talos 1.14; the node runs v1.13.9; write
-    machine.sysctls, or run Talos v1.14.0 or newer [unknown-kind]
+    patches/worker/70-x.yaml:2 (w1): SysctlConfig requires Talos 1.14, but the node runs v1.13.9; use
+    machine.sysctls, or upgrade to Talos v1.14.0 or later [unknown-kind]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -60,9 +60,9 @@
 - rule: unknown-kind
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml:2 (w1): TimeSyncConfig is known since Talos 1.12; the node runs v1.11.6; write
-    machine.time.servers or machine.time.disabled or machine.time.bootTimeout, or run Talos v1.12.0 or newer
-    [unknown-kind]
+    patches/worker/70-x.yaml:2 (w1): TimeSyncConfig requires Talos 1.12, but the node runs v1.11.6; use
+    machine.time.servers or machine.time.disabled or machine.time.bootTimeout, or upgrade to Talos v1.12.0 or
+    later [unknown-kind]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -70,8 +70,8 @@
       enabled: true
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraMount is not a key that Talos knows; write extraMounts
-    [unknown-key]
+    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraMount is not a key that Talos knows; did you mean
+    "extraMounts"? [unknown-key]
   files:
     worker/70-x.yaml: |
       machine:
@@ -80,8 +80,8 @@
 - rule: unknown-key
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.install.grubUseUKICmdline is known since Talos 1.12 only; leave it
-    out [unknown-key]
+    patches/worker/70-x.yaml:3 (w1): machine.install.grubUseUKICmdline is known since Talos 1.12 only; remove it
+    [unknown-key]
   files:
     worker/70-x.yaml: |
       machine:
@@ -89,7 +89,8 @@
           grubUseUKICmdline: true
 - rule: wrong-type
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.install.wipe must be true or false, not maybe; correct the value [wrong-type]
+    patches/worker/70-x.yaml:3 (w1): machine.install.wipe must be true or false, not maybe; fix the value
+    [wrong-type]
   files:
     worker/70-x.yaml: |
       machine:
@@ -98,7 +99,7 @@
 - rule: read-differently
   line: >-
     patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraConfig.since: Talos reads 2024-01-01 as
-    2024-01-01T00:00:00Z; write 2024-01-01T00:00:00Z, or "2024-01-01" if it is text [read-differently]
+    2024-01-01T00:00:00Z; use 2024-01-01T00:00:00Z, or "2024-01-01" for a string [read-differently]
   files:
     worker/70-x.yaml: |
       machine:
@@ -106,8 +107,8 @@
           extraConfig: {since: 2024-01-01}
 - rule: read-differently
   line: >-
-    patches/worker/70-x.yaml:5 (w1): machine.network.interfaces[0].vlans[0].vlanId: Talos reads 010 as 8; write
-    8, or "010" if it is text [read-differently]
+    patches/worker/70-x.yaml:5 (w1): machine.network.interfaces[0].vlans[0].vlanId: Talos reads 010 as 8; use 8,
+    or "010" for a string [read-differently]
   files:
     worker/70-x.yaml: |
       machine:
@@ -117,8 +118,8 @@
               vlans: [{vlanId: 010}]
 - rule: read-differently
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraConfig.kubeAPIQPS: Talos reads 1.10 as 1.1; write 1.1,
-    or "1.10" if it is text [read-differently]
+    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraConfig.kubeAPIQPS: Talos reads 1.10 as 1.1; use 1.1, or
+    "1.10" for a string [read-differently]
   files:
     worker/70-x.yaml: |
       machine:
@@ -126,8 +127,8 @@
           extraConfig: {kubeAPIQPS: 1.10}
 - rule: null-deletes-nothing
   line: >-
-    patches/worker/70-x.yaml:2 (w1): machine.nodeLabels: null changes nothing and deletes nothing; write
-    {$patch: delete} to delete it, or leave it out [null-deletes-nothing]
+    patches/worker/70-x.yaml:2 (w1): machine.nodeLabels: null has no effect and does not delete the key; use
+    {$patch: delete} to delete the key, or remove the line [null-deletes-nothing]
   files:
     worker/70-x.yaml: |
       machine:
@@ -135,7 +136,7 @@
 - rule: list-doubles
   line: >-
     patches/worker/70-x.yaml:3 (w1): 192.168.1.1 appears twice in nameservers, first in
-    patches/all/25-dns.yaml.j2:4; say it in one place: Talos appends lists [list-doubles]
+    patches/all/25-dns.yaml.j2:4; set it in one place only: Talos appends lists [list-doubles]
   files:
     worker/70-x.yaml: |
       machine:
@@ -143,8 +144,8 @@
           nameservers: [192.168.1.1]
 - rule: list-doubles
   line: >-
-    patches/node/cp1/70-x.yaml:4 (cp1): /var/lib/a appears twice in files, first in patches/controlplane/70-x.yaml:3;
-    say it in one place: Talos appends lists [list-doubles]
+    patches/node/cp1/70-x.yaml:4 (cp1): /var/lib/a appears twice in files, first in
+    patches/controlplane/70-x.yaml:3; set it in one place only: Talos appends lists [list-doubles]
   files:
     controlplane/70-x.yaml: |
       machine:
@@ -158,7 +159,7 @@
 - rule: list-doubles
   line: >-
     patches/node/w1/70-x.yaml:4 (w1): /var/mnt/a appears twice in extraMounts, first in
-    patches/worker/70-x.yaml:4; say it in one place: Talos appends lists [list-doubles]
+    patches/worker/70-x.yaml:4; set it in one place only: Talos appends lists [list-doubles]
   files:
     worker/70-x.yaml: |
       machine:
@@ -173,7 +174,7 @@
 - rule: list-doubles
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): a appears twice in inlineManifests, first in
-    patches/controlplane/70-x.yaml:3; say it in one place: Talos appends lists [list-doubles]
+    patches/controlplane/70-x.yaml:3; set it in one place only: Talos appends lists [list-doubles]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -182,8 +183,8 @@
           - {name: a, contents: "{apiVersion: v1, kind: ConfigMap, metadata: {name: y}}"}
 - rule: manifest
   line: >-
-    patches/controlplane/70-x.yaml:6 (cp1): the manifest a is not YAML: did not find expected node content; correct it
-    [manifest]
+    patches/controlplane/70-x.yaml:6 (cp1): manifest a is not valid YAML: did not find expected node content; fix
+    the syntax [manifest]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -194,8 +195,8 @@
               kind: [
 - rule: manifest
   line: >-
-    patches/controlplane/70-x.yaml:7 (cp1): the manifest a has something that is no object of Kubernetes: it has no
-    apiVersion and no metadata.name; write it as `kubectl apply` takes it [manifest]
+    patches/controlplane/70-x.yaml:7 (cp1): manifest a contains an invalid Kubernetes object: missing apiVersion
+    and metadata.name; write it as you would for `kubectl apply` [manifest]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -208,8 +209,8 @@
 - rule: manifest
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): the manifest a has something that is no object of Kubernetes: it has no
-    apiVersion and no kind and no metadata.name; write it as `kubectl apply` takes it [manifest]
+    patches/controlplane/70-x.yaml:4 (cp1): manifest a contains an invalid Kubernetes object: missing apiVersion
+    and kind and metadata.name; write it as you would for `kubectl apply` [manifest]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -218,8 +219,8 @@
       manifest: just text
 - rule: document-twice
   line: >-
-    patches/worker/71-y.yaml:1 (w1): UserVolumeConfig data is described twice in this level, after
-    patches/worker/70-x.yaml:1; make one document of them [document-twice]
+    patches/worker/71-y.yaml:1 (w1): UserVolumeConfig data is already defined in this layer, at
+    patches/worker/70-x.yaml:1; merge the two documents [document-twice]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -233,8 +234,8 @@
       provisioning: {minSize: 1GB, diskSelector: {match: system_disk}}
 - rule: document-rivals
   line: >-
-    patches/node/w1/70-y.yaml:1 (w1): ExistingVolumeConfig data collides with UserVolumeConfig data,
-    patches/worker/70-x.yaml:1; keep one of the two, or give one another name [document-rivals]
+    patches/node/w1/70-y.yaml:1 (w1): ExistingVolumeConfig data conflicts with UserVolumeConfig data at
+    patches/worker/70-x.yaml:1; remove or rename one of them [document-rivals]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -248,8 +249,8 @@
       discovery: {volumeSelector: {match: system_disk}}
 - rule: document-rivals
   line: >-
-    patches/worker/70-x.yaml:7 (w1): UserVolumeConfig data collides with ExternalVolumeConfig data,
-    patches/worker/70-x.yaml:1; keep one of the two, or give one another name [document-rivals]
+    patches/worker/70-x.yaml:7 (w1): UserVolumeConfig data conflicts with ExternalVolumeConfig data at
+    patches/worker/70-x.yaml:1; remove or rename one of them [document-rivals]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -264,8 +265,8 @@
       provisioning: {minSize: 1GB, diskSelector: {match: disk.serial == "x"}}
 - rule: document-and-field
   line: >-
-    patches/worker/70-x.yaml:1 (w1): ResolverConfig collides with machine.network.nameservers,
-    patches/all/25-dns.yaml.j2:4; say it in one of the two places [document-and-field]
+    patches/worker/70-x.yaml:1 (w1): ResolverConfig conflicts with machine.network.nameservers at
+    patches/all/25-dns.yaml.j2:4; set it in only one of them [document-and-field]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -274,7 +275,7 @@
 - rule: form-of-contract
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:1 (w1): machine.kubelet.extraArgs is said by a document under contract v1.14; write
+    patches/worker/70-x.yaml:1 (w1): machine.kubelet.extraArgs is replaced by a document in contract v1.14; use
     extraArgs in a KubeletConfig [form-of-contract]
   files:
     worker/70-x.yaml: |
@@ -282,15 +283,15 @@
 - rule: form-of-contract
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:1 (w1): machine.network.interfaces is said by a document under contract v1.14; write
-    a LinkConfig, a BondConfig or a VLANConfig [form-of-contract]
+    patches/worker/70-x.yaml:1 (w1): machine.network.interfaces is replaced by a document in contract v1.14; use a
+    LinkConfig, a BondConfig or a VLANConfig [form-of-contract]
   files:
     worker/70-x.yaml: |
       machine: {network: {interfaces: [{interface: eth1, dhcp: true}]}}
 - rule: form-of-contract
   stack: talos-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): KubeletConfig says what fields say under contract v1.13; write
+    patches/worker/70-x.yaml:3 (w1): KubeletConfig cannot be used with contract v1.13; use
     machine.kubelet.extraArgs [form-of-contract]
   files:
     worker/70-x.yaml: |
@@ -300,8 +301,8 @@
 - rule: topology-owned
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): KubeClusterConfig:clusterName is other; the topology says homelab; leave it
-    out of the patch, or set name in the stack file [topology-owned]
+    patches/worker/70-x.yaml:3 (w1): KubeClusterConfig:clusterName is other, but the stack file specifies homelab;
+    remove it from the patch, or set name in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -310,9 +311,9 @@
 - rule: machine-secrets
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): DiscoveryIdentityConfig:clusterSecret is a machine secret, and those come from
-    the secrets of the stack; leave it out; to bring your own, import a secrets.yaml that has it as cluster.secret
-    (secrets.importFrom) [machine-secrets]
+    patches/worker/70-x.yaml:3 (w1): DiscoveryIdentityConfig:clusterSecret is a machine secret, which the stack
+    manages; remove it; to use your own, import a secrets.yaml that has cluster.secret (secrets.importFrom)
+    [machine-secrets]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -321,8 +322,8 @@
 - rule: worker-label
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): a worker may not give itself the label node-role.kubernetes.io/db; none of its
-    labels would be set; set it through the Kubernetes API after the node has joined, or choose another prefix
+    patches/worker/70-x.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/db on itself, so none
+    of its labels would apply; set it through the Kubernetes API after the node joins, or use another prefix
     [worker-label]
   files:
     worker/70-x.yaml: |
@@ -331,7 +332,7 @@
       labels: {node-role.kubernetes.io/db: ""}
 - rule: volume-name
   line: >-
-    patches/worker/70-x.yaml:3 (w1): UserVolumeConfig cannot be called db_data; use 1 to 34 letters, digits and
+    patches/worker/70-x.yaml:3 (w1): invalid UserVolumeConfig name db_data; use 1 to 34 letters, digits and
     hyphens [volume-name]
   files:
     worker/70-x.yaml: |
@@ -341,8 +342,8 @@
       provisioning: {minSize: 1GB, diskSelector: {match: system_disk}}
 - rule: interface-twice
   line: >-
-    patches/worker/70-x.yaml:5 (w1): interface eth1 appears twice in one list, first in
-    patches/worker/70-x.yaml:4; make one entry of them [interface-twice]
+    patches/worker/70-x.yaml:5 (w1): interface eth1 appears twice in one list, first at
+    patches/worker/70-x.yaml:4; merge the two entries [interface-twice]
   files:
     worker/70-x.yaml: |
       machine:
@@ -353,8 +354,9 @@
 - rule: interface-twice
   stack: bare-metal
   line: >-
-    patches/node/w1/70-x.yaml:4 (w1): two entries have the same deviceSelector, Talos does not merge them, and both
-    set mtu, first in patches/worker/70-x.yaml:4; describe the interface in one place [interface-twice]
+    patches/node/w1/70-x.yaml:4 (w1): two entries with the same deviceSelector both set mtu (first at
+    patches/worker/70-x.yaml:4), and Talos does not merge them; configure the interface in one place
+    [interface-twice]
   files:
     worker/70-x.yaml: |
       machine:
@@ -369,8 +371,8 @@
 - rule: interface-named-and-selected
   stack: one-interface
   line: >-
-    patches/node/cp1/70-x.yaml:4 (cp1): selects the interface that patches/all/20-network.yaml.j2:6 calls eth0:
-    Talos would take them for two, with the settings of both; write interface: eth0 instead of deviceSelector
+    patches/node/cp1/70-x.yaml:4 (cp1): selects the interface that patches/all/20-network.yaml.j2:6 names eth0:
+    Talos would treat the entries as two interfaces and apply both; use interface: eth0 instead of deviceSelector
     [interface-named-and-selected]
   files:
     node/cp1/70-x.yaml: |
@@ -381,8 +383,9 @@
               mtu: 9000
 - rule: interface-in-two-forms
   line: >-
-    patches/node/w1/70-x.yaml:1 (w1): LinkConfig eth0 describes an interface that
-    patches/all/20-network.yaml.j2:6 describes too; describe the interface in one place [interface-in-two-forms]
+    patches/node/w1/70-x.yaml:1 (w1): LinkConfig eth0 configures an interface that
+    patches/all/20-network.yaml.j2:6 also configures; configure the interface in one place
+    [interface-in-two-forms]
   files:
     node/w1/70-x.yaml: |
       apiVersion: v1alpha1
@@ -391,8 +394,8 @@
       mtu: 9000
 - rule: address
   line: >-
-    patches/node/w1/70-x.yaml:4 (w1): gives 192.168.1.77/24; the topology says 192.168.1.122; leave it out of
-    the patch, or change the address of w1 in the stack file [address]
+    patches/node/w1/70-x.yaml:4 (w1): sets the address 192.168.1.77/24, but the stack file specifies
+    192.168.1.122; remove it from the patch, or change the address of w1 in the stack file [address]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -401,8 +404,8 @@
             - {interface: eth0, addresses: [192.168.1.77/24]}
 - rule: dhcp-beside-address
   line: >-
-    patches/node/w1/70-x.yaml:4 (w1): turns on DHCP on eth0, which has 192.168.1.122 from the topology; leave it
-    out [dhcp-beside-address]
+    patches/node/w1/70-x.yaml:4 (w1): enables DHCP on eth0, which gets 192.168.1.122 from the stack file; remove
+    it [dhcp-beside-address]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -411,7 +414,7 @@
             - {interface: eth0, dhcp: true}
 - rule: vip
   line: >-
-    patches/node/w1/70-x.yaml:4 (w1): gives the VIP 192.168.1.120 to a worker; move it to a patch in
+    patches/node/w1/70-x.yaml:4 (w1): assigns the VIP 192.168.1.120 to a worker; move it to a patch in
     controlplane/ [vip]
   files:
     node/w1/70-x.yaml: |
@@ -421,8 +424,8 @@
             - {interface: eth0, vip: {ip: 192.168.1.120}}
 - rule: host-name
   line: >-
-    patches/node/w1/70-x.yaml:3 (w1): machine.network.hostname is refused from contract v1.12 on (here v1.13);
-    leave it out: 10-hostname writes HostnameConfig [host-name]
+    patches/node/w1/70-x.yaml:3 (w1): machine.network.hostname is not allowed from contract v1.12 on (using
+    v1.13); remove it: the built-in patch 10-hostname sets HostnameConfig [host-name]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -430,7 +433,7 @@
           hostname: w1
 - rule: host-name-auto
   line: >-
-    patches/node/w1/70-x.yaml:3 (w1): HostnameConfig has auto: stable beside a host name; write auto: "off"
+    patches/node/w1/70-x.yaml:3 (w1): HostnameConfig sets both a hostname and auto: stable; set auto: "off"
     [host-name-auto]
   files:
     node/w1/70-x.yaml: |
@@ -439,7 +442,8 @@
       auto: stable
 - rule: installer
   line: >-
-    patches/node/w1/70-x.yaml:3 (w1): installs ghcr.io/siderolabs/installer:v1.13.9; the topology says
+    patches/node/w1/70-x.yaml:3 (w1): sets the installer image ghcr.io/siderolabs/installer:v1.13.9, but the stack
+    file specifies
     factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.13.9;
     set versions.talos or images.default in the stack file instead [installer]
   files:
@@ -449,36 +453,33 @@
           image: ghcr.io/siderolabs/installer:v1.13.9
 - rule: machine-secrets
   line: >-
-    patches/all/70-x.yaml:2 (cp1, w1): machine.token is a machine secret, and those come from the secrets of the
-    stack; leave it out; to bring your own, import a secrets.yaml that has it as trustdinfo.token
-    (secrets.importFrom) [machine-secrets]
+    patches/all/70-x.yaml:2 (cp1, w1): machine.token is a machine secret, which the stack manages; remove it; to
+    use your own, import a secrets.yaml that has trustdinfo.token (secrets.importFrom) [machine-secrets]
   files:
     all/70-x.yaml: |
       machine:
         token: abcdef.0123456789abcdef
 - rule: machine-secrets
   line: >-
-    patches/worker/70-x.yaml:2 (w1): machine.ca is a machine secret, and those come from the secrets of the
-    stack; leave it out; to bring your own, import a secrets.yaml that has it as certs.os (secrets.importFrom)
-    [machine-secrets]
+    patches/worker/70-x.yaml:2 (w1): machine.ca is a machine secret, which the stack manages; remove it; to use
+    your own, import a secrets.yaml that has certs.os (secrets.importFrom) [machine-secrets]
   files:
     worker/70-x.yaml: |
       machine:
         ca: {crt: aHVudGVyMg==}
 - rule: machine-secrets
   line: >-
-    patches/controlplane/70-x.yaml:2 (cp1): cluster.secretboxEncryptionSecret is a machine secret, and those
-    come from the secrets of the stack; leave it out; to bring your own, import a secrets.yaml that has it as
-    secrets.secretboxencryptionsecret (secrets.importFrom) [machine-secrets]
+    patches/controlplane/70-x.yaml:2 (cp1): cluster.secretboxEncryptionSecret is a machine secret, which the stack
+    manages; remove it; to use your own, import a secrets.yaml that has secrets.secretboxencryptionsecret
+    (secrets.importFrom) [machine-secrets]
   files:
     controlplane/70-x.yaml: |
       cluster:
         secretboxEncryptionSecret: aHVudGVyMg==
 - rule: machine-secrets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.ca is a machine secret, and those come from the secrets
-    of the stack; leave it out; to bring your own, import a secrets.yaml that has it as certs.etcd
-    (secrets.importFrom) [machine-secrets]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.ca is a machine secret, which the stack manages; remove
+    it; to use your own, import a secrets.yaml that has certs.etcd (secrets.importFrom) [machine-secrets]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -486,8 +487,8 @@
           ca: {crt: aHVudGVyMg==, key: aHVudGVyMg==}
 - rule: kernel-arguments
   line: >-
-    patches/node/w1/70-x.yaml:3 (w1): machine.install.extraKernelArgs is refused from contract v1.12 on (here
-    v1.13); put the arguments into images.default.extraKernelArgs in the stack file [kernel-arguments]
+    patches/node/w1/70-x.yaml:3 (w1): machine.install.extraKernelArgs is not allowed from contract v1.12 on (using
+    v1.13); move the arguments to images.default.extraKernelArgs in the stack file [kernel-arguments]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -495,9 +496,9 @@
           extraKernelArgs: [net.ifnames=0]
 - rule: worker-label
   line: >-
-    patches/worker/70-x.yaml:3 (w1): a worker may not give itself the label node-role.kubernetes.io/worker; none
-    of its labels would be set; set it through the Kubernetes API after the node has joined, or choose another
-    prefix [worker-label]
+    patches/worker/70-x.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself, so
+    none of its labels would apply; set it through the Kubernetes API after the node joins, or use another prefix
+    [worker-label]
   files:
     worker/70-x.yaml: |
       machine:
@@ -505,8 +506,8 @@
           node-role.kubernetes.io/worker: ""
 - rule: worker-taint
   line: >-
-    patches/worker/70-x.yaml:3 (w1): a worker may not give itself the taint gpu; use
-    machine.kubelet.extraConfig.registerWithTaints, which counts when the node registers [worker-taint]
+    patches/worker/70-x.yaml:3 (w1): a worker may not set the taint gpu on itself; use
+    machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers [worker-taint]
   files:
     worker/70-x.yaml: |
       machine:
@@ -514,7 +515,7 @@
           gpu: "true:NoSchedule"
 - rule: worker-etcd
   line: >-
-    patches/worker/70-x.yaml:2 (w1): a worker has no cluster.etcd; move it to a patch in controlplane/
+    patches/worker/70-x.yaml:2 (w1): cluster.etcd is not allowed on a worker; move it to a patch in controlplane/
     [worker-etcd]
   files:
     worker/70-x.yaml: |
@@ -523,8 +524,8 @@
           advertisedSubnets: [192.168.1.0/24]
 - rule: control-plane-only
   line: >-
-    patches/worker/70-x.yaml:2 (w1): cluster.apiServer is for control planes, and a worker ignores it; move
-    it to a patch in controlplane/ [control-plane-only]
+    patches/worker/70-x.yaml:2 (w1): cluster.apiServer is a control plane setting, and workers ignore it; move it
+    to a patch in controlplane/ [control-plane-only]
   files:
     worker/70-x.yaml: |
       cluster:
@@ -533,7 +534,7 @@
 - rule: cannot-be-merged
   line: >-
     patches/worker/70-x.yaml:5 (w1): $patch: delete cannot delete anything inside a list item
-    (machine.network.interfaces.[0].vlans.[0]); correct the patch [cannot-be-merged]
+    (machine.network.interfaces.[0].vlans.[0]); fix the patch [cannot-be-merged]
   files:
     worker/70-x.yaml: |
       machine:
@@ -543,7 +544,8 @@
               vlans: [{vlanId: 5, $patch: delete}]
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.files[0].pth is not a key that Talos knows; write path [unknown-key]
+    patches/worker/70-x.yaml:3 (w1): machine.files[0].pth is not a key that Talos knows; did you mean "path"?
+    [unknown-key]
   files:
     worker/70-x.yaml: |
       machine:
@@ -551,8 +553,8 @@
           - {pth: /var/a, $patch: delete}
 - rule: interface-name
   line: >-
-    patches/worker/70-x.yaml:5 (w1): eth7 is no interface of w1, which has eth0, eth1; name one of them, or give the
-    machine one more [interface-name]
+    patches/worker/70-x.yaml:5 (w1): w1 has no interface eth7, only eth0, eth1; use one of those, or add an
+    interface to the node [interface-name]
   files:
     worker/70-x.yaml: |
       machine:
@@ -563,7 +565,7 @@
 - rule: talos-refuses
   line: >-
     patches/worker/70-x.yaml:5 (w1): UserVolumeConfig/data: provisioning.minSize or maxSize is missing: say how
-    large; correct the patch, or the key of the stack file that it takes this from [talos-refuses]
+    large; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -573,8 +575,8 @@
         diskSelector: {match: system_disk}
 - rule: talos-refuses
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.network.cni.urls must be empty for none; correct the patch,
-    or the key of the stack file that it takes this from [talos-refuses]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.network.cni.urls must be empty for none; fix the patch, or the
+    stack file key that the patch reads [talos-refuses]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -582,8 +584,9 @@
           cni: {name: none, urls: [https://example.net/a.yaml]}
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.image is ghcr.io/siderolabs/kubelet:v1.20.0; the topology
-    says v1.36.2; leave it out of the patch, or set versions.kubernetes in the stack file [topology-owned]
+    patches/worker/70-x.yaml:3 (w1): machine.kubelet.image is ghcr.io/siderolabs/kubelet:v1.20.0, but the stack
+    file specifies v1.36.2; remove it from the patch, or set versions.kubernetes in the stack file
+    [topology-owned]
   files:
     worker/70-x.yaml: |
       machine:
@@ -591,16 +594,16 @@
           image: ghcr.io/siderolabs/kubelet:v1.20.0
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:2 (cp1, w1): cluster.clusterName is other; the topology says homelab; leave it out of
-    the patch, or set name in the stack file [topology-owned]
+    patches/all/70-x.yaml:2 (cp1, w1): cluster.clusterName is other, but the stack file specifies homelab; remove
+    it from the patch, or set name in the stack file [topology-owned]
   files:
     all/70-x.yaml: |
       cluster:
         clusterName: other
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): cluster.controlPlane.endpoint is https://api.example.net:6443; the
-    topology says https://192.168.1.120:6443; leave it out of the patch, or set endpoint in the stack file
+    patches/all/70-x.yaml:3 (cp1, w1): cluster.controlPlane.endpoint is https://api.example.net:6443, but the
+    stack file specifies https://192.168.1.120:6443; remove it from the patch, or set endpoint in the stack file
     [topology-owned]
   files:
     all/70-x.yaml: |
@@ -609,8 +612,8 @@
           endpoint: https://api.example.net:6443
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): cluster.network.podSubnets is gone; the topology says 10.244.0.0/16;
-    leave it out of the patch, or set network.podSubnets in the stack file [topology-owned]
+    patches/all/70-x.yaml:3 (cp1, w1): cluster.network.podSubnets is not set, but the stack file specifies
+    10.244.0.0/16; remove it from the patch, or set network.podSubnets in the stack file [topology-owned]
   files:
     all/70-x.yaml: |
       cluster:
@@ -618,8 +621,8 @@
           podSubnets: {$patch: delete}
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:3 (w1): cluster.network.serviceSubnets is 10.97.0.0/16; the topology says
-    10.96.0.0/12; leave it out of the patch, or set network.serviceSubnets in the stack file [topology-owned]
+    patches/worker/70-x.yaml:3 (w1): cluster.network.serviceSubnets is 10.97.0.0/16, but the stack file specifies
+    10.96.0.0/12; remove it from the patch, or set network.serviceSubnets in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
       cluster:
@@ -627,8 +630,8 @@
           serviceSubnets: [10.97.0.0/16]
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): cluster.network.dnsDomain is example.net; the topology says
-    cluster.local; leave it out of the patch, or set network.dnsDomain in the stack file [topology-owned]
+    patches/all/70-x.yaml:3 (cp1, w1): cluster.network.dnsDomain is example.net, but the stack file specifies
+    cluster.local; remove it from the patch, or set network.dnsDomain in the stack file [topology-owned]
   files:
     all/70-x.yaml: |
       cluster:
@@ -636,8 +639,8 @@
           dnsDomain: example.net
 - rule: topology-owned
   line: >-
-    patches/node/cp1/70-x.yaml:2 (cp1): machine.type is worker; the topology says controlplane; leave it out of
-    the patch, or set the role of the node in the stack file [topology-owned]
+    patches/node/cp1/70-x.yaml:2 (cp1): machine.type is worker, but the stack file specifies controlplane; remove
+    it from the patch, or set the node's role in the stack file [topology-owned]
   files:
     node/cp1/70-x.yaml: |
       machine:
@@ -645,8 +648,8 @@
 - rule: topology-owned
   stack: bare-metal
   line: >-
-    patches/node/cp1/70-x.yaml:3 (cp1): machine.install.diskSelector is serial: S2; the topology says serial:
-    S1; leave it out of the patch, or set installDisk of the node in the stack file [topology-owned]
+    patches/node/cp1/70-x.yaml:3 (cp1): machine.install.diskSelector is serial: S2, but the stack file specifies
+    serial: S1; remove it from the patch, or set the node's installDisk in the stack file [topology-owned]
   files:
     node/cp1/70-x.yaml: |
       machine:
@@ -654,8 +657,8 @@
           diskSelector: {serial: S2}
 - rule: topology-owned
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.proxy.disabled is false; the topology says true; leave it
-    out of the patch, or set network.kubeProxy in the stack file [topology-owned]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.proxy.disabled is false, but the stack file specifies true;
+    remove it from the patch, or set network.kubeProxy in the stack file [topology-owned]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -663,8 +666,8 @@
           disabled: false
 - rule: talos-refuses
   line: >-
-    patches/node/w1/70-x.yaml:6 (w1): machine.network eth1: it has cidr and addresses: use addresses alone; correct the
-    patch, or the key of the stack file that it takes this from [talos-refuses]
+    patches/node/w1/70-x.yaml:6 (w1): machine.network eth1: it has cidr and addresses: use addresses alone; fix
+    the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -676,8 +679,9 @@
 - rule: api-certificate
   stack: behind-a-name
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.apiServer.certSANs does not name 192.168.1.120, where
-    clients find the API; add 192.168.1.120 to it, or leave it to 60-certificates [api-certificate]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.apiServer.certSANs is missing 192.168.1.120, which clients use
+    to reach the API; add 192.168.1.120, or keep the list that the built-in patch 60-certificates sets
+    [api-certificate]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -686,17 +690,17 @@
 - rule: machine-certificate
   stack: without-interface
   line: >-
-    patches/worker/70-x.yaml:2 (w1): machine.certSANs does not name 192.168.1.122, where talosctl finds the node;
-    add 192.168.1.122 to it, or leave it to 60-certificates [machine-certificate]
+    patches/worker/70-x.yaml:2 (w1): machine.certSANs is missing 192.168.1.122, which talosctl uses to reach the
+    node; add 192.168.1.122, or keep the list that the built-in patch 60-certificates sets [machine-certificate]
   files:
     worker/70-x.yaml: |
       machine:
         certSANs: {$patch: delete}
 - rule: kubelet-subnets
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves kubelet no address:
-    192.168.1.0/24, !192.168.1.120/32, !192.168.1.122/32 is not for 192.168.1.122; let it contain the node's
-    network, 192.168.1.0/24, and not exclude 192.168.1.122 [kubelet-subnets]
+    patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves the kubelet without an address:
+    192.168.1.0/24, !192.168.1.120/32, !192.168.1.122/32 does not match 192.168.1.122; include the node's network
+    192.168.1.0/24, and do not exclude 192.168.1.122 [kubelet-subnets]
   files:
     worker/70-x.yaml: |
       machine:
@@ -705,8 +709,8 @@
             validSubnets: ["!192.168.1.122/32"]
 - rule: etcd-subnets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.listenSubnets lets etcd choose the VIP 192.168.1.120,
-    which moves; add "!192.168.1.120/32" [etcd-subnets]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.listenSubnets lets etcd pick the VIP 192.168.1.120, which
+    moves between nodes; add "!192.168.1.120/32" [etcd-subnets]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -714,9 +718,9 @@
           listenSubnets: [192.168.1.0/24]
 - rule: etcd-subnets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.advertisedSubnets leaves etcd no address:
-    192.168.1.0/24, !192.168.1.120/32, !192.168.1.121/32 is not for 192.168.1.121; let it contain the node's
-    network, 192.168.1.0/24, and not exclude 192.168.1.121 [etcd-subnets]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.advertisedSubnets leaves etcd without an address:
+    192.168.1.0/24, !192.168.1.120/32, !192.168.1.121/32 does not match 192.168.1.121; include the node's network
+    192.168.1.0/24, and do not exclude 192.168.1.121 [etcd-subnets]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -724,9 +728,9 @@
           advertisedSubnets: ["!192.168.1.121/32"]
 - rule: kubelet-subnets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): machine.kubelet.nodeIP.validSubnets is gone, so that kubelet may choose
-    the VIP 192.168.1.120, which moves; write ["192.168.1.0/24", "!192.168.1.120/32"], or leave it as it was
-    [kubelet-subnets]
+    patches/controlplane/70-x.yaml:3 (cp1): machine.kubelet.nodeIP.validSubnets is not set, so the kubelet may
+    pick the VIP 192.168.1.120, which moves between nodes; set it to ["192.168.1.0/24", "!192.168.1.120/32"], or
+    do not delete it [kubelet-subnets]
   files:
     controlplane/70-x.yaml: |
       machine:
@@ -734,8 +738,9 @@
           nodeIP: {$patch: delete}
 - rule: etcd-subnets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.advertisedSubnets is gone, so that etcd may choose the VIP
-    192.168.1.120, which moves; write ["192.168.1.0/24", "!192.168.1.120/32"], or leave it as it was [etcd-subnets]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.advertisedSubnets is not set, so etcd may pick the VIP
+    192.168.1.120, which moves between nodes; set it to ["192.168.1.0/24", "!192.168.1.120/32"], or do not delete
+    it [etcd-subnets]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -743,9 +748,9 @@
           advertisedSubnets: {$patch: delete}
 - rule: kubelet-label
   line: >-
-    patches/worker/70-x.yaml:4 (w1): kubelet does not start with the label node-role.kubernetes.io/worker, which a
-    node may not give itself; set it through the Kubernetes API after the node has joined, or choose another prefix
-    [kubelet-label]
+    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: a node may not set the label
+    node-role.kubernetes.io/worker on itself; set it through the Kubernetes API after the node joins, or use
+    another prefix [kubelet-label]
   files:
     worker/70-x.yaml: |
       machine:
@@ -754,8 +759,8 @@
             node-labels: a=b,node-role.kubernetes.io/worker=,topology.kubernetes.io/zone=z
 - rule: kubelet-label
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): kubelet does not start with the label node.k8s.io/x, which a node may not
-    give itself; set it through the Kubernetes API after the node has joined, or choose another prefix [kubelet-label]
+    patches/controlplane/70-x.yaml:4 (cp1): the kubelet will not start: a node may not set the label node.k8s.io/x
+    on itself; set it through the Kubernetes API after the node joins, or use another prefix [kubelet-label]
   files:
     controlplane/70-x.yaml: |
       machine:
@@ -764,16 +769,16 @@
             node-labels: a=b,node.k8s.io/x=y
 - rule: patch-word
   line: >-
-    patches/worker/70-x.yaml:2 (w1): $patch: remove is not a word that Talos knows; write $patch: delete to delete, or
-    nothing to merge [patch-word]
+    patches/worker/70-x.yaml:2 (w1): unknown directive $patch: remove; use $patch: delete to delete, or remove
+    $patch to merge [patch-word]
   files:
     worker/70-x.yaml: |
       machine:
         sysctls: {$patch: remove}
 - rule: patch-word
   line: >-
-    patches/worker/70-x.yaml:2 (w1): $patch: replace is not a word that Talos knows; write $patch: delete to delete, or
-    nothing to merge [patch-word]
+    patches/worker/70-x.yaml:2 (w1): unknown directive $patch: replace; use $patch: delete to delete, or remove
+    $patch to merge [patch-word]
   files:
     worker/70-x.yaml: |
       machine:
@@ -781,8 +786,9 @@
 - rule: interface-twice
   stack: bare-metal
   line: >-
-    patches/node/w1/70-x.yaml:5 (w1): two entries have the same deviceSelector, Talos does not merge them, and both
-    set mtu, first in patches/node/w1/70-x.yaml:4; describe the interface in one place [interface-twice]
+    patches/node/w1/70-x.yaml:5 (w1): two entries with the same deviceSelector both set mtu (first at
+    patches/node/w1/70-x.yaml:4), and Talos does not merge them; configure the interface in one place
+    [interface-twice]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -792,8 +798,8 @@
             - {deviceSelector: {hardwareAddr: 'BC:24:11:AA:00:01'}, mtu: 9000}
 - rule: vlan-twice
   line: >-
-    patches/node/w1/70-x.yaml:7 (w1): VLAN 0x5 appears twice in one list, first in patches/node/w1/70-x.yaml:6;
-    make one entry of them [vlan-twice]
+    patches/node/w1/70-x.yaml:7 (w1): VLAN 0x5 appears twice in one list, first at patches/node/w1/70-x.yaml:6;
+    merge the two entries [vlan-twice]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -806,21 +812,20 @@
 - rule: machine-secrets
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml:1 (w1): machine.token is a machine secret, and those come from the secrets of the stack;
-    leave it out; to bring your own, import a secrets.yaml that has it as trustdinfo.token (secrets.importFrom)
-    [machine-secrets]
+    patches/worker/70-x.yaml:1 (w1): machine.token is a machine secret, which the stack manages; remove it; to use
+    your own, import a secrets.yaml that has trustdinfo.token (secrets.importFrom) [machine-secrets]
   files:
     worker/70-x.yaml: |
       - {op: replace, path: /machine/token, value: hunter2}
 - rule: mapping
   line: >-
-    patches/worker/70-x.yaml (w1): says null and nothing else; take the file away [mapping]
+    patches/worker/70-x.yaml (w1): contains only null; delete the file [mapping]
   files:
     worker/70-x.yaml: |
       null
 - rule: unknown-kind
   line: >-
-    patches/worker/70-x.yaml:2 (w1): Talos knows no document of kind FooConfig; see Talos's reference of the kinds
+    patches/worker/70-x.yaml:2 (w1): unknown document kind FooConfig; see the Talos configuration reference
     [unknown-kind]
   files:
     worker/70-x.yaml: |
@@ -828,8 +833,8 @@
       kind: FooConfig
 - rule: template-in-plain-file
   line: >-
-    patches/all/72-registry.yaml:5 (cp1, w1): is written as a template, and the file is used as it is; name it
-    72-registry.yaml.j2 [template-in-plain-file]
+    patches/all/72-registry.yaml:5 (cp1, w1): contains template syntax, but only .j2 files are rendered; rename it
+    to 72-registry.yaml.j2 [template-in-plain-file]
   files:
     all/72-registry.yaml: |
       # {{ node.name }} in a comment does nothing
@@ -839,7 +844,7 @@
             r.example.net: {auth: {username: talos, password: '{{- secret("pw") }}'}}
 - rule: template-in-plain-file
   line: >-
-    patches/worker/70-x.yaml:3 (w1): is written as a template, and the file is used as it is; name it
+    patches/worker/70-x.yaml:3 (w1): contains template syntax, but only .j2 files are rendered; rename it to
     70-x.yaml.j2 [template-in-plain-file]
   files:
     worker/70-x.yaml: |
@@ -848,42 +853,45 @@
           A: "{%- if node.zone %}a{% endif %}"
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:1 (w1): sysctls is not a key that Talos knows; put it below machine: [unknown-key]
+    patches/worker/70-x.yaml:1 (w1): sysctls is not a key that Talos knows; move it under machine: [unknown-key]
   files:
     worker/70-x.yaml: |
       sysctls: {vm.max_map_count: "1"}
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:1 (w1): network is not a key that Talos knows; put it below machine: or cluster:
+    patches/worker/70-x.yaml:1 (w1): network is not a key that Talos knows; move it under machine: or cluster:
     [unknown-key]
   files:
     worker/70-x.yaml: |
       network: {}
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:2 (w1): is not YAML: it is indented with a tab, and YAML takes spaces only; correct it [yaml]
+    patches/worker/70-x.yaml:2 (w1): is not valid YAML: it is indented with a tab, and YAML takes spaces only; fix
+    the syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n\tsysctls: {}\n"
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:3 (w1): is not YAML: its indentation does not fit the line above; correct it [yaml]
+    patches/worker/70-x.yaml:3 (w1): is not valid YAML: its indentation does not fit the line above; fix the
+    syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n  sysctls: {}\n   kubelet: {}\n"
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:4 (w1): is not YAML: its indentation does not fit the line above; correct it [yaml]
+    patches/worker/70-x.yaml:4 (w1): is not valid YAML: its indentation does not fit the line above; fix the
+    syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n    sysctls:\n\n  kubelet: {}\n"
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:2 (w1): is not YAML: did not find expected key; correct it [yaml]
+    patches/worker/70-x.yaml:2 (w1): is not valid YAML: did not find expected key; fix the syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n  type: 'a' b\n"
 - rule: free-list-doubles
   line: >-
     patches/controlplane/70-x.yaml:9 (cp1): kube-system appears twice in
-    cluster.apiServer.admissionControl[0].configuration.exemptions.namespaces, first in what Talos generates; say
-    it in one place: Talos appends lists [free-list-doubles]
+    cluster.apiServer.admissionControl[0].configuration.exemptions.namespaces, first in the generated base config;
+    set it in one place only: Talos appends lists [free-list-doubles]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -898,8 +906,9 @@
 - rule: free-list-repeats
   warns: true
   line: >-
-    patches/controlplane/71-x.yaml:1 (cp1): 10.96.0.10 does nothing in machine.kubelet.extraConfig.clusterDNS,
-    where patches/all/70-x.yaml:4 says it already; say it in one place: Talos appends lists [free-list-repeats]
+    patches/controlplane/71-x.yaml:1 (cp1): 10.96.0.10 has no effect in machine.kubelet.extraConfig.clusterDNS,
+    because patches/all/70-x.yaml:4 already sets it; set it in one place only: Talos appends lists
+    [free-list-repeats]
   files:
     all/70-x.yaml: |
       machine:
@@ -910,8 +919,8 @@
       machine: {kubelet: {extraConfig: {clusterDNS: [10.96.0.10]}}}
 - rule: empty-unsets-nothing
   line: >-
-    patches/controlplane/71-x.yaml:3 (cp1): machine.sysctls["vm.swappiness"]: "" does not unset anything, and
-    patches/all/70-x.yaml:3 stays; delete it with {$patch: delete} [empty-unsets-nothing]
+    patches/controlplane/71-x.yaml:3 (cp1): machine.sysctls["vm.swappiness"]: "" does not unset the value from
+    patches/all/70-x.yaml:3; delete it with {$patch: delete} [empty-unsets-nothing]
   files:
     all/70-x.yaml: |
       machine:
@@ -923,7 +932,7 @@
           vm.swappiness: ""
 - rule: node-mask
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): node-cidr-mask-size 130 is no prefix length of IPv4; give it a length
+    patches/controlplane/70-x.yaml:4 (cp1): node-cidr-mask-size 130 is not a valid IPv4 prefix length; use a value
     from 17 to 32 [node-mask]
   files:
     controlplane/70-x.yaml: |
@@ -935,9 +944,9 @@
   warns: true
   stack: mirrored
   line: >-
-    patches/worker/70-x.yaml.j2:5 (w1): the credential of docker.io is sent to none of its mirrors
-    (mirror.example.net, patches/all/28-registries.yaml.j2:8); put it under the name of the mirror,
-    mirror.example.net [unused-credential]
+    patches/worker/70-x.yaml.j2:5 (w1): the credential for docker.io does not apply to its mirrors
+    (mirror.example.net, patches/all/28-registries.yaml.j2:8); use the mirror's host name, mirror.example.net
+    [unused-credential]
   files:
     worker/70-x.yaml.j2: |
       machine:
@@ -947,8 +956,8 @@
               auth: { username: talos, password: "{{ secret('registry') }}" }
 - rule: mirror-path
   line: >-
-    patches/worker/70-x.yaml:6 (w1): the mirror b.example.net of ghcr.io has no path, and by overridePath
-    (patches/worker/70-x.yaml:7) none is added; end its URL with /v2 [mirror-path]
+    patches/worker/70-x.yaml:6 (w1): mirror b.example.net of ghcr.io has no path, but overridePath is set
+    (patches/worker/70-x.yaml:7); append /v2 to its URL [mirror-path]
   files:
     worker/70-x.yaml: |
       machine:
@@ -961,9 +970,8 @@
 - rule: own-link
   stack: bonded
   line: >-
-    patches/node/cp1/70-x.yaml:7 (cp1): sets an MTU of 1400 on the link of
-    patches/all/20-network.yaml.j2:23, which has 1500; set the mtu of the link's vlan in the stack
-    file instead [own-link]
+    patches/node/cp1/70-x.yaml:7 (cp1): sets MTU 1400 on the primary link (patches/all/20-network.yaml.j2:23),
+    which has MTU 1500; set the link's vlan.mtu in the stack file instead [own-link]
   files:
     node/cp1/70-x.yaml: |
       machine:
@@ -976,9 +984,9 @@
 - rule: vip-twice
   stack: bonded
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): gives the VIP 192.168.1.120 a second time, to eth5 in Layer2VIPConfig:
-    patches/all/20-network.yaml.j2:30 gives it to bond0.20; leave it out: the stack file says where
-    the VIP is [vip-twice]
+    patches/controlplane/70-x.yaml:3 (cp1): assigns the VIP 192.168.1.120 to eth5 in Layer2VIPConfig, but
+    patches/all/20-network.yaml.j2:30 already assigns it to bond0.20; remove it: the stack file determines the
+    VIP's link [vip-twice]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -988,8 +996,9 @@
 - rule: vlan-mtu
   stack: bonded
   line: >-
-    patches/node/cp1/70-x.yaml:6 (cp1): VLAN storage has an MTU of 9000 on bond0, which has 1500 in
-    patches/all/20-network.yaml.j2:9; give it 1500 or less, or bond0 9000 [vlan-mtu]
+    patches/node/cp1/70-x.yaml:6 (cp1): VLAN storage has MTU 9000, but its parent bond0 has 1500 in
+    patches/all/20-network.yaml.j2:9; lower the VLAN's MTU to 1500 or less, or raise the MTU of bond0 to 9000
+    [vlan-mtu]
   files:
     node/cp1/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1001,8 +1010,8 @@
 - rule: link-name
   stack: contract-1.14
   line: >-
-    patches/node/cp1/70-x.yaml:3 (cp1): makes a link with the name storage-of-rack-7, and the kernel takes 15
-    characters; give it a shorter one [link-name]
+    patches/node/cp1/70-x.yaml:3 (cp1): link name storage-of-rack-7 is longer than the kernel limit of 15
+    characters; use a shorter name [link-name]
   files:
     node/cp1/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1010,9 +1019,9 @@
       name: storage-of-rack-7
 - rule: firewall-locks-out
   line: >-
-    patches/worker/70-x.yaml:3 (w1): blocks what no rule lets in, and keeps operators and this program, cp1 from the
-    Talos API (50000/tcp), cp1 from the kubelet (10250/tcp); describe the firewall in the stack file instead
-    (firewall), or let them in [firewall-locks-out]
+    patches/worker/70-x.yaml:3 (w1): the default action blocks operators and talos-stacks and cp1 from the Talos
+    API (50000/tcp), cp1 from the kubelet (10250/tcp), because no rule allows it; use the firewall section of the
+    stack file instead, or allow this traffic [firewall-locks-out]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1020,9 +1029,9 @@
       ingress: block
 - rule: firewall-drops-answers
   line: >-
-    patches/worker/70-x.yaml:5 (w1): NetworkRuleConfig/udp drops the answers to the node's own UDP connections from
-    outside of its subnets, such as DNS, time and images: the default is accept, and a rule then shuts its ports;
-    name the ports of services alone, or make the default ingress: block, which lets answers in
+    patches/worker/70-x.yaml:5 (w1): NetworkRuleConfig/udp drops replies to the node's outgoing UDP connections
+    (such as DNS, NTP and image pulls) from outside its subnets, because the default action is accept; list only
+    the ports of services, or set the default action to ingress: block, which allows replies
     [firewall-drops-answers]
   files:
     worker/70-x.yaml: |
@@ -1036,8 +1045,9 @@
         - subnet: 192.168.1.0/24
 - rule: whole-disk
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.disks has /dev/sda, the disk that Talos is on, and would mount Talos's
-    own partitions; name another disk, or write a UserVolumeConfig, which takes what is free there [whole-disk]
+    patches/worker/70-x.yaml:3 (w1): machine.disks lists the system disk /dev/sda, and would mount Talos's own
+    partitions; use another disk, or a UserVolumeConfig, which allocates free space on the system disk
+    [whole-disk]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1046,8 +1056,8 @@
           - { device: /dev/sdb, partitions: [{ mountpoint: /var/lib/more }] }
 - rule: whole-disk
   line: >-
-    patches/worker/70-x.yaml:7 (w1): the match of data has system_disk, which is not known where a whole disk is
-    matched; match by wwid or serial, as talosctl get disks shows them [whole-disk]
+    patches/worker/70-x.yaml:7 (w1): the selector of data uses system_disk, which is unavailable for whole-disk
+    volumes; match by wwid or serial, as shown by talosctl get disks [whole-disk]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1060,8 +1070,8 @@
 - rule: whole-disk-guess
   warns: true
   line: >-
-    patches/worker/70-x.yaml:7 (w1): the volume data takes a whole disk, and its match may fit more than one, or the one
-    that Talos is on; match by wwid or serial, as talosctl get disks shows them [whole-disk-guess]
+    patches/worker/70-x.yaml:7 (w1): the selector of whole-disk volume data may match several disks, or the system
+    disk; match by wwid or serial, as shown by talosctl get disks [whole-disk-guess]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1074,8 +1084,8 @@
 - rule: mount
   warns: true
   line: >-
-    patches/worker/71-y.yaml:5 (w1): mounts /var/lib/data, which is on the system disk; the volume data
-    (patches/worker/70-x.yaml:3) is at /var/mnt/data; write source: /var/mnt/data [mount]
+    patches/worker/71-y.yaml:5 (w1): mounts /var/lib/data from the system disk, but volume data
+    (patches/worker/70-x.yaml:3) is at /var/mnt/data; use source: /var/mnt/data [mount]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1091,8 +1101,8 @@
               type: bind
 - rule: tpm-key
   line: >-
-    patches/worker/70-x.yaml:8 (w1): seals a key with a TPM, and the machine has none; set tpm: true for it in the stack file, or
-    use a key of kms, static or nodeID [tpm-key]
+    patches/worker/70-x.yaml:8 (w1): requires a TPM, but the node has none; set tpm: true on the node in the stack
+    file, or use a kms, static or nodeID key [tpm-key]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1106,33 +1116,31 @@
 - rule: certificate-name
   warns: true
   line: >-
-    patches/all/70-x.yaml:1 (cp1, w1): 0.0.0.0 in machine.certSANs is neither a DNS name nor the address of a
-    machine; write each name and address alone, without scheme, port and prefix length, or leave it out
-    [certificate-name]
+    patches/all/70-x.yaml:1 (cp1, w1): 0.0.0.0 in machine.certSANs is neither a DNS name nor a host address; list
+    each name or address separately, without a scheme, port or prefix length, or remove it [certificate-name]
   files:
     all/70-x.yaml: |
       machine: {certSANs: [0.0.0.0]}
 - rule: mirror-path-twice
   warns: true
   line: >-
-    patches/all/70-x.yaml:1 (cp1, w1): the mirror mirror.example.net of quay.io has /v2 in its path, and
-    containerd adds another one at its end; set overridePath: true beside it [mirror-path-twice]
+    patches/all/70-x.yaml:1 (cp1, w1): mirror mirror.example.net of quay.io has /v2 in its path, and containerd
+    appends another /v2; set overridePath: true for it [mirror-path-twice]
   files:
     all/70-x.yaml: |
       machine: {registries: {mirrors: {quay.io: {endpoints: [https://mirror.example.net/v2/quay]}}}}
 - rule: pods-without-addresses
   warns: true
   line: >-
-    patches/all/70-x.yaml:1 (cp1): lets 500 pods onto a node, and its piece of the pod network, a /24, has
-    addresses for 253; set maxPods of machine.kubelet.extraConfig to at most 253, or give nodes larger pieces:
-    node-cidr-mask-size-ipv4 [pods-without-addresses]
+    patches/all/70-x.yaml:1 (cp1): allows 500 pods per node, but a /24 node CIDR has only 253 addresses; set
+    machine.kubelet.extraConfig.maxPods to 253 or less, or lower node-cidr-mask-size-ipv4 [pods-without-addresses]
   files:
     all/70-x.yaml: |
       machine: {kubelet: {extraConfig: {maxPods: 500}}}
 - rule: own-argument
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the API server does not start with tls-cert-file, which Talos sets
-    itself; take it out [own-argument]
+    patches/controlplane/70-x.yaml:3 (cp1): the API server will not start: Talos manages the argument
+    tls-cert-file; remove it [own-argument]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1141,8 +1149,8 @@
 - rule: own-argument
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): etcd does not start with listen-client-http-urls, which Talos sets
-    itself; take it out [own-argument]
+    patches/controlplane/70-x.yaml:3 (cp1): etcd will not start: Talos manages the argument
+    listen-client-http-urls; remove it [own-argument]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1151,7 +1159,7 @@
 - rule: own-argument
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): kubelet does not start with cert-dir, which Talos sets itself; take it out
+    patches/worker/70-x.yaml:3 (w1): kubelet will not start: Talos manages the argument cert-dir; remove it
     [own-argument]
   files:
     worker/70-x.yaml: |
@@ -1160,8 +1168,8 @@
       extraArgs: {cert-dir: /var/a}
 - rule: kubelet-setting
   line: >-
-    patches/worker/70-x.yaml:3 (w1): kubelet has no setting maxpods, and does not start; correct it (is it
-    maxPods?) [kubelet-setting]
+    patches/worker/70-x.yaml:3 (w1): the kubelet will not start: unknown setting maxpods; fix the name (did you
+    mean "maxPods"?) [kubelet-setting]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1170,8 +1178,8 @@
 - rule: kubelet-setting
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): systemReserved must be a map with values of text, or kubelet does not
-    start; correct it [kubelet-setting]
+    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: systemReserved must be a map with values of text;
+    fix the value [kubelet-setting]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1181,8 +1189,8 @@
 - rule: kubelet-setting
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): shutdownGracePeriod must be a text such as 30s, or kubelet does not start;
-    correct it [kubelet-setting]
+    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: shutdownGracePeriod must be a text such as 30s;
+    fix the value [kubelet-setting]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1191,8 +1199,8 @@
         shutdownGracePeriod: 60
 - rule: file-outside-var
   line: >-
-    patches/worker/70-x.yaml:3 (w1): makes /etc/multipath.conf, and a machine does not boot with a new file
-    outside of /var; choose a path below /var [file-outside-var]
+    patches/worker/70-x.yaml:3 (w1): creates /etc/multipath.conf outside /var, so the node will not boot; use a
+    path under /var [file-outside-var]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1200,8 +1208,8 @@
           - {path: /etc/multipath.conf, op: create, permissions: 0o644, content: a}
 - rule: unseen-file
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the API server does not see /var/a/authentication.yaml, which is
-    mounted nowhere in its pod; mount it with cluster.apiServer.extraVolumes [unseen-file]
+    patches/controlplane/70-x.yaml:3 (cp1): the API server cannot see /var/a/authentication.yaml, which is not
+    mounted in its pod; mount it with cluster.apiServer.extraVolumes [unseen-file]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1210,8 +1218,8 @@
 - rule: unseen-file
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the API server does not see /var/a/kubeconfig, which is mounted
-    nowhere in its pod; leave it out: from contract v1.14 on nothing can be mounted there [unseen-file]
+    patches/controlplane/70-x.yaml:3 (cp1): the API server cannot see /var/a/kubeconfig, which is not mounted in
+    its pod; remove it: contract v1.14 and later do not support extra volumes [unseen-file]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1220,8 +1228,8 @@
 - rule: unseen-file
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:7 (cp1): the API server does not see /var/a/kubeconfig, which is mounted
-    nowhere in its pod; leave it out: from contract v1.14 on nothing can be mounted there [unseen-file]
+    patches/controlplane/70-x.yaml:7 (cp1): the API server cannot see /var/a/kubeconfig, which is not mounted in
+    its pod; remove it: contract v1.14 and later do not support extra volumes [unseen-file]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1233,7 +1241,7 @@
         connectionInfo: {type: KubeConfigFile, kubeConfigFile: /var/a/kubeconfig}
 - rule: unseen-file
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the API server, which is not root, may not read /var/a/kubeconfig;
+    patches/controlplane/70-x.yaml:3 (cp1): the API server does not run as root and cannot read /var/a/kubeconfig;
     set permissions: 0o444 [unseen-file]
   files:
     controlplane/70-x.yaml: |
@@ -1247,8 +1255,8 @@
 - rule: unwritten-file
   warns: true
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the scheduler does not start before there is /var/a/tracing.yaml,
-    which no patch writes; write it with machine.files [unwritten-file]
+    patches/controlplane/70-x.yaml:3 (cp1): the scheduler will not start until /var/a/tracing.yaml exists, and no
+    patch writes it; add it to machine.files [unwritten-file]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1258,8 +1266,8 @@
 - rule: unreached
   warns: true
   line: >-
-    patches/controlplane/70-x.yaml:6 (cp1): the audit rule never matches: rule 1 before it is for everything;
-    put it before that one [unreached]
+    patches/controlplane/70-x.yaml:6 (cp1): this audit rule never matches, because rule 1 before it matches
+    everything; move it before that rule [unreached]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1274,8 +1282,8 @@
   warns: true
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): the audit rule never matches: rule 2 before it is for everything;
-    put it before that one [unreached]
+    patches/controlplane/70-x.yaml:4 (cp1): this audit rule never matches, because rule 2 before it matches
+    everything; move it before that rule [unreached]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1289,8 +1297,8 @@
   warns: true
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:5 (cp1): the keys for secrets are never used: what Talos generates has
-    others, and the first count; take it out [unreached]
+    patches/controlplane/70-x.yaml:5 (cp1): these keys for secrets are never used, because the keys in the
+    generated base config come first; remove them [unreached]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1303,8 +1311,8 @@
   warns: true
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): says nothing of anonymous, and the API server then takes requests
-    without a name everywhere; add anonymous: {enabled: false}, or conditions with paths such as /livez
+    patches/controlplane/70-x.yaml:4 (cp1): does not set anonymous, so the API server accepts anonymous requests
+    on all paths; add anonymous: {enabled: false}, or limit it with conditions for paths such as /livez
     [anonymous-access]
   files:
     controlplane/70-x.yaml: |
@@ -1314,8 +1322,8 @@
         jwt: []
 - rule: static-pod
   line: >-
-    patches/worker/70-x.yaml:4 (w1): a static pod has no spec.containers, and for that kubelet refuses all static pods; add
-    it, or take the pod out [static-pod]
+    patches/worker/70-x.yaml:4 (w1): a static pod has no spec.containers, so the kubelet rejects all static pods;
+    add it, or remove the pod [static-pod]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1325,8 +1333,8 @@
 - rule: static-pod
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:5 (cp1): a static pod has no spec.containers[0].image, and for that kubelet refuses all
-    static pods; add it, or take the pod out [static-pod]
+    patches/controlplane/70-x.yaml:5 (cp1): a static pod has no spec.containers[0].image, so the kubelet rejects
+    all static pods; add it, or remove the pod [static-pod]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1337,8 +1345,8 @@
         spec: {containers: [{name: cache}]}
 - rule: static-pod-twice
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the static pod default/cache is there twice, and kubelet runs one of them:
-    patches/worker/70-x.yaml:3; give it another name [static-pod-twice]
+    patches/worker/70-x.yaml:4 (w1): static pod default/cache is already defined at patches/worker/70-x.yaml:3,
+    and the kubelet runs only one; use another name [static-pod-twice]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1348,8 +1356,8 @@
 - rule: static-pod-twice
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:5 (cp1): the static pod kube-system/kube-scheduler is there twice, and
-    kubelet runs one of them: Talos's own; give it another name [static-pod-twice]
+    patches/controlplane/70-x.yaml:5 (cp1): static pod kube-system/kube-scheduler is already defined by Talos, and
+    the kubelet runs only one; use another name [static-pod-twice]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1360,8 +1368,8 @@
         spec: {containers: [{name: a, image: a.example/a}]}
 - rule: missing-extension
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the kernel module drbd comes with siderolabs/drbd, which the image default
-    lacks; add it to images.default.extensions in the stack file [missing-extension]
+    patches/worker/70-x.yaml:4 (w1): kernel module drbd requires siderolabs/drbd, which is not in image default;
+    add it to images.default.extensions in the stack file [missing-extension]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1371,8 +1379,8 @@
 - rule: missing-extension
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): the kernel module nvidia_uvm comes with
-    siderolabs/nvidia-open-gpu-kernel-modules-lts, which the image default lacks; add it to
+    patches/worker/70-x.yaml:3 (w1): kernel module nvidia_uvm requires
+    siderolabs/nvidia-open-gpu-kernel-modules-lts, which is not in image default; add it to
     images.default.extensions in the stack file [missing-extension]
   files:
     worker/70-x.yaml: |
@@ -1381,8 +1389,8 @@
       name: nvidia_uvm
 - rule: missing-extension
   line: >-
-    patches/worker/70-x.yaml:3 (w1): the service tailscale comes with siderolabs/tailscale, which the image
-    default lacks; add it to images.default.extensions in the stack file [missing-extension]
+    patches/worker/70-x.yaml:3 (w1): service tailscale requires siderolabs/tailscale, which is not in image
+    default; add it to images.default.extensions in the stack file [missing-extension]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1392,8 +1400,8 @@
 - rule: mirror-path
   stack: contract-1.14
   line: >-
-    patches/all/70-x.yaml:5 (cp1, w1): the mirror mirror.example.net of docker.io has no path, and by
-    overridePath (patches/all/70-x.yaml:5) none is added; end its URL with /v2 [mirror-path]
+    patches/all/70-x.yaml:5 (cp1, w1): mirror mirror.example.net of docker.io has no path, but overridePath is set
+    (patches/all/70-x.yaml:5); append /v2 to its URL [mirror-path]
   files:
     all/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1405,9 +1413,9 @@
   warns: true
   stack: mirrored
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the TLS configuration of docker.io is sent to none of its mirrors
-    (mirror.example.net, patches/all/28-registries.yaml.j2:8); put it under the name of the mirror,
-    mirror.example.net [unused-credential]
+    patches/worker/70-x.yaml:4 (w1): the TLS config for docker.io does not apply to its mirrors
+    (mirror.example.net, patches/all/28-registries.yaml.j2:8); use the mirror's host name, mirror.example.net
+    [unused-credential]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1417,9 +1425,8 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): RegistryTLSConfig/registry.example.net: ca is no certificate: its PEM
-    header must be CERTIFICATE; correct the patch, or the key of the stack file that it takes this from
-    [talos-refuses]
+    patches/worker/70-x.yaml:4 (w1): RegistryTLSConfig/registry.example.net: ca is no certificate: its PEM header
+    must be CERTIFICATE; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1429,8 +1436,8 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): ImageCacheConfig: machine.features.imageCache is set too: take it out;
-    correct the patch, or the key of the stack file that it takes this from [talos-refuses]
+    patches/all/70-x.yaml:3 (cp1, w1): ImageCacheConfig: machine.features.imageCache is set too: take it out; fix
+    the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     all/70-x.yaml: |
       machine:
@@ -1444,8 +1451,8 @@
   stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:5 (cp1): kube-system appears twice in
-    KubeAdmissionControlConfig/PodSecurity:configuration.exemptions.namespaces, first in what Talos generates;
-    say it in one place: Talos appends lists [free-list-doubles]
+    KubeAdmissionControlConfig/PodSecurity:configuration.exemptions.namespaces, first in the generated base
+    config; set it in one place only: Talos appends lists [free-list-doubles]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1456,8 +1463,8 @@
 - rule: free-list-doubles
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): packed appears twice in KubeSchedulerConfig:config.profiles, first
-    in patches/controlplane/70-x.yaml:4; say it in one place: Talos appends lists [free-list-doubles]
+    patches/controlplane/70-x.yaml:4 (cp1): packed appears twice in KubeSchedulerConfig:config.profiles, first in
+    patches/controlplane/70-x.yaml:4; set it in one place only: Talos appends lists [free-list-doubles]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1467,8 +1474,8 @@
 - rule: form-of-contract
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): there is no cluster.apiServer.extraVolumes under contract v1.14;
-    leave it out: nothing can be mounted there [form-of-contract]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.apiServer.extraVolumes does not exist in contract v1.14;
+    remove it: extra volumes are not supported [form-of-contract]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1477,8 +1484,8 @@
 - rule: form-of-contract
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.network.searchDomains is said by a document under contract v1.14;
-    write searchDomains.domains in a ResolverConfig [form-of-contract]
+    patches/worker/70-x.yaml:3 (w1): machine.network.searchDomains is replaced by a document in contract v1.14;
+    use searchDomains.domains in a ResolverConfig [form-of-contract]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1487,8 +1494,8 @@
 - rule: list-doubles
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): a appears twice in rules, first in patches/worker/70-x.yaml:3; say it in
-    one place: Talos appends lists [list-doubles]
+    patches/worker/70-x.yaml:3 (w1): a appears twice in rules, first in patches/worker/70-x.yaml:3; set it in one
+    place only: Talos appends lists [list-doubles]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1497,8 +1504,8 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): SysfsConfig: params: a key is empty; correct the patch, or the key of the
-    stack file that it takes this from [talos-refuses]
+    patches/worker/70-x.yaml:3 (w1): SysfsConfig: params: a key is empty; fix the patch, or the stack file key
+    that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1506,8 +1513,8 @@
       params: {"": performance}
 - rule: talos-refuses
   line: >-
-    patches/worker/70-x.yaml:4 (w1): WatchdogTimerConfig: timeout must be at least 10s; correct the patch, or
-    the key of the stack file that it takes this from [talos-refuses]
+    patches/worker/70-x.yaml:4 (w1): WatchdogTimerConfig: timeout must be at least 10s; fix the patch, or the
+    stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1517,7 +1524,7 @@
 - rule: talos-refuses
   line: >-
     patches/worker/70-x.yaml:4 (w1): KmsgLogConfig/collector: url must be tcp or udp, with a port and without a
-    path; correct the patch, or the key of the stack file that it takes this from [talos-refuses]
+    path; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1527,9 +1534,8 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): KubeNodeConfig: annotations: "owner of it" is not a name of 1 to 63
-    letters, digits, -, _ and .; correct the patch, or the key of the stack file that it takes this from
-    [talos-refuses]
+    patches/worker/70-x.yaml:3 (w1): KubeNodeConfig: annotations: "owner of it" is not a name of 1 to 63 letters,
+    digits, -, _ and .; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1538,8 +1544,8 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): StaticHostConfig/nas: name must be an IP address; correct the patch, or the
-    key of the stack file that it takes this from [talos-refuses]
+    patches/worker/70-x.yaml:3 (w1): StaticHostConfig/nas: name must be an IP address; fix the patch, or the stack
+    file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1549,7 +1555,7 @@
 - rule: talos-refuses
   line: >-
     patches/worker/70-x.yaml.j2:7 (w1): machine.network wg0: wireguard: peers[0].publicKey is not base64 of 32
-    bytes; correct the patch, or the key of the stack file that it takes this from [talos-refuses]
+    bytes; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml.j2: |
       machine:
@@ -1562,8 +1568,8 @@
 - rule: talos-refuses
   stack: without-discovery
   line: >-
-    patches/worker/70-x.yaml:3 (w1): KubeSpan needs a DiscoveryServiceConfig; correct the patch, or the key of
-    the stack file that it takes this from [talos-refuses]
+    patches/worker/70-x.yaml:3 (w1): KubeSpan needs a DiscoveryServiceConfig; fix the patch, or the stack file key
+    that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1572,8 +1578,8 @@
 - rule: own-link
   stack: bare-metal-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): gives 10.20.0.12/24 to the link of patches/all/21-links.yaml.j2:11, which
-    has 192.168.1.122/24; leave it out, or put it on another interface or VLAN [own-link]
+    patches/worker/70-x.yaml:4 (w1): adds 10.20.0.12/24 to the primary link (patches/all/21-links.yaml.j2:11),
+    which has 192.168.1.122/24; remove it, or put it on another interface or VLAN [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1583,8 +1589,8 @@
 - rule: own-link
   stack: bare-metal-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): gives a second default route, through 192.168.1.2, to the link of
-    patches/all/21-links.yaml.j2:11, whose gateway is 192.168.1.1; set the gateway in the stack file instead, or
+    patches/worker/70-x.yaml:4 (w1): adds a second default route via 192.168.1.2 to the primary link
+    (patches/all/21-links.yaml.j2:11), whose gateway is 192.168.1.1; set the gateway in the stack file instead, or
     give the route a metric above 1024 [own-link]
   files:
     worker/70-x.yaml: |
@@ -1595,8 +1601,8 @@
 - rule: own-link
   stack: bare-metal-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): turns the link of patches/all/21-links.yaml.j2:11 off, which has an
-    address; leave it out [own-link]
+    patches/worker/70-x.yaml:4 (w1): takes down the primary link (patches/all/21-links.yaml.j2:11), which holds
+    the node's address; remove it [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1606,8 +1612,8 @@
 - rule: own-link
   stack: bare-metal-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): makes the link of patches/all/21-links.yaml.j2:11 a port of BridgeConfig
-    br0, and a port has no address of its own; take another interface [own-link]
+    patches/worker/70-x.yaml:4 (w1): adds the primary link (patches/all/21-links.yaml.j2:11) to BridgeConfig br0,
+    so it loses its own address; use another interface [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1616,8 +1622,8 @@
       links: [enp3s0]
 - rule: own-link
   line: >-
-    patches/worker/70-x.yaml:4 (w1): makes the link of patches/all/20-network.yaml.j2:6 a port of VRFConfig
-    blue, and its routes leave the main table; take another interface [own-link]
+    patches/worker/70-x.yaml:4 (w1): adds the primary link (patches/all/20-network.yaml.j2:6) to VRFConfig blue,
+    so its routes leave the main table; use another interface [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1628,8 +1634,8 @@
 - rule: own-link
   stack: leased
   line: >-
-    patches/worker/70-x.yaml:4 (w1): makes Talos ignore the link of patches/all/20-network.yaml.j2:6, which then has
-    no address; leave it out [own-link]
+    patches/worker/70-x.yaml:4 (w1): makes Talos ignore the primary link (patches/all/20-network.yaml.j2:6),
+    leaving it without an address; remove it [own-link]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1639,8 +1645,8 @@
 - rule: own-link
   stack: bonded-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): sets an MTU of 9000 on the link of patches/all/21-links.yaml.j2:11,
-    which has 1500; set the link's mtu in the stack file instead [own-link]
+    patches/worker/70-x.yaml:4 (w1): sets MTU 9000 on the primary link (patches/all/21-links.yaml.j2:11), which
+    has MTU 1500; set the link's mtu in the stack file instead [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1650,7 +1656,7 @@
 - rule: own-link
   stack: bonded-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): gives bondMode to the bond of patches/all/21-links.yaml.j2:11; set it in
+    patches/worker/70-x.yaml:4 (w1): overrides bondMode of the bond at patches/all/21-links.yaml.j2:11; set it in
     the link's bond in the stack file instead [own-link]
   files:
     worker/70-x.yaml: |
@@ -1661,8 +1667,8 @@
 - rule: own-link
   stack: bonded-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): makes port0 a port of BridgeConfig br0: patches/all/21-links.yaml.j2:11 has
-    it already; take another interface [own-link]
+    patches/worker/70-x.yaml:4 (w1): adds port0 to BridgeConfig br0, but it is already a member of the bond at
+    patches/all/21-links.yaml.j2:11; use another interface [own-link]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1672,8 +1678,8 @@
 - rule: vlan-twice
   stack: bonded-1.14
   line: >-
-    patches/worker/70-x.yaml:1 (w1): VLANConfig storage is VLAN bond0.20, which VLANConfig bond0.20 is already,
-    patches/all/21-links.yaml.j2:22; make one document of them [vlan-twice]
+    patches/worker/70-x.yaml:1 (w1): VLANConfig storage defines VLAN bond0.20, which VLANConfig bond0.20 already
+    defines at patches/all/21-links.yaml.j2:22; merge the two documents [vlan-twice]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1684,8 +1690,8 @@
 - rule: dhcp-beside-address
   stack: bare-metal-1.14
   line: >-
-    patches/worker/70-x.yaml:1 (w1): asks for an address on enp3s0, which has 192.168.1.122 from the topology;
-    leave it out [dhcp-beside-address]
+    patches/worker/70-x.yaml:1 (w1): enables DHCP on enp3s0, which gets 192.168.1.122 from the stack file; remove
+    it [dhcp-beside-address]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1695,8 +1701,8 @@
   warns: true
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:7 (w1): mounts /data, which cannot be there: the root file system is read-only;
-    take a path in /var, or that of a volume in /var/mnt [mount]
+    patches/worker/70-x.yaml:7 (w1): mounts /data, which cannot exist because the root file system is read-only;
+    use a path under /var, or a volume under /var/mnt [mount]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1709,7 +1715,7 @@
           containers: [{name: a, image: a.example/a}]
 - rule: kubelet-setting
   line: >-
-    patches/worker/70-x.yaml:3 (w1): maxPods must be a number, or kubelet does not start; correct it
+    patches/worker/70-x.yaml:3 (w1): the kubelet will not start: maxPods must be a number; fix the value
     [kubelet-setting]
   files:
     worker/70-x.yaml: |
@@ -1718,7 +1724,7 @@
           extraConfig: {maxPods: "200"}
 - rule: kubelet-setting
   line: >-
-    patches/worker/70-x.yaml:3 (w1): failSwapOn must be true or false, or kubelet does not start; correct it
+    patches/worker/70-x.yaml:3 (w1): the kubelet will not start: failSwapOn must be true or false; fix the value
     [kubelet-setting]
   files:
     worker/70-x.yaml: |
@@ -1727,8 +1733,8 @@
           extraConfig: {failSwapOn: "no"}
 - rule: authentication-twice
   line: >-
-    patches/controlplane/70-x.yaml:6 (cp1): the API server does not start with anonymous in this file beside the
-    argument anonymous-auth; take it out: Talos lets nobody in without a name [authentication-twice]
+    patches/controlplane/70-x.yaml:6 (cp1): the API server will not start: anonymous in this file conflicts with
+    the argument anonymous-auth; remove it: Talos disables anonymous access [authentication-twice]
   files:
     controlplane/70-x.yaml: |
       machine:
@@ -1746,8 +1752,8 @@
             authentication-config: /var/a/authentication.yaml
 - rule: authentication-twice
   line: >-
-    patches/controlplane/70-x.yaml:6 (cp1): the API server does not start with jwt in this file beside the
-    argument oidc-issuer-url; say all of it in the file, and leave apiServer.oidc out of the stack file
+    patches/controlplane/70-x.yaml:6 (cp1): the API server will not start: jwt in this file conflicts with the
+    argument oidc-issuer-url; configure all issuers in the file, and remove apiServer.oidc from the stack file
     [authentication-twice]
   files:
     controlplane/70-x.yaml: |
@@ -1771,8 +1777,8 @@
   stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): https://k8s.example.net in KubeAPIServerConfig:certExtraSANs is
-    neither a DNS name nor the address of a machine; write each name and address alone, without scheme, port and
-    prefix length, or leave it out [certificate-name]
+    neither a DNS name nor a host address; list each name or address separately, without a scheme, port or prefix
+    length, or remove it [certificate-name]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1781,8 +1787,8 @@
 - rule: address
   stack: dual-stack
   line: >-
-    patches/node/w1/70-x.yaml:4 (w1): gives fd00:1::77/64; the topology says 192.168.1.122 and fd00:1::b1; leave it
-    out of the patch, or change the address of w1 in the stack file [address]
+    patches/node/w1/70-x.yaml:4 (w1): sets the address fd00:1::77/64, but the stack file specifies 192.168.1.122
+    and fd00:1::b1; remove it from the patch, or change the address of w1 in the stack file [address]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -1792,9 +1798,9 @@
 - rule: vip-twice
   stack: dual-stack-1.14
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): gives the VIP fd00:1::120 a second time, to eth5 in Layer2VIPConfig:
-    patches/all/22-addresses.yaml.j2:14 gives it to bond0.20 in Layer2VIPConfig; leave it out: the stack file says
-    where the VIP is [vip-twice]
+    patches/controlplane/70-x.yaml:3 (cp1): assigns the VIP fd00:1::120 to eth5 in Layer2VIPConfig, but
+    patches/all/22-addresses.yaml.j2:14 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack
+    file determines the VIP's link [vip-twice]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1804,9 +1810,9 @@
 - rule: own-link
   stack: dual-stack
   line: >-
-    patches/node/cp1/70-x.yaml:6 (cp1): gives a second default route, through fe80::2, to the link of
-    patches/all/20-network.yaml.j2:23, whose gateway is fe80::1; set the gateway in the stack file instead, or give
-    the route a metric above 1024 [own-link]
+    patches/node/cp1/70-x.yaml:6 (cp1): adds a second default route via fe80::2 to the primary link
+    (patches/all/20-network.yaml.j2:23), whose gateway is fe80::1; set the gateway in the stack file instead, or
+    give the route a metric above 1024 [own-link]
   files:
     node/cp1/70-x.yaml: |
       machine:
@@ -1818,8 +1824,8 @@
 - rule: topology-owned
   stack: ipv6-first
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.extraArgs.node-ip is 192.168.1.122; the topology says
-    fd00:1::b1,192.168.1.122; leave it out of the patch, or set the address of the node in the stack file
+    patches/worker/70-x.yaml:4 (w1): machine.kubelet.extraArgs.node-ip is 192.168.1.122, but the stack file
+    specifies fd00:1::b1,192.168.1.122; remove it from the patch, or set the node's address in the stack file
     [topology-owned]
   files:
     worker/70-x.yaml: |
@@ -1830,9 +1836,9 @@
 - rule: kubelet-subnets
   stack: dual-stack
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves kubelet no address: 192.168.1.0/24,
-    !192.168.1.120/32, fd00:1::b1/128, !fd00:1::/64 is not for fd00:1::b1; let it contain the node's network,
-    fd00:1::/64, and not exclude fd00:1::b1 [kubelet-subnets]
+    patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves the kubelet without an address:
+    192.168.1.0/24, !192.168.1.120/32, fd00:1::b1/128, !fd00:1::/64 does not match fd00:1::b1; include the node's
+    network fd00:1::/64, and do not exclude fd00:1::b1 [kubelet-subnets]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1841,8 +1847,8 @@
             validSubnets: ["!fd00:1::/64"]
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:4 (w1): machine.kubelet.extraArgs.node-ip is 10.9.0.1; the topology says
-    192.168.1.122; leave it out of the patch, or set the address of the node in the stack file [topology-owned]
+    patches/worker/70-x.yaml:4 (w1): machine.kubelet.extraArgs.node-ip is 10.9.0.1, but the stack file specifies
+    192.168.1.122; remove it from the patch, or set the node's address in the stack file [topology-owned]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1851,8 +1857,8 @@
             node-ip: 10.9.0.1
 - rule: topology-owned
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): cluster.controllerManager.extraArgs.cluster-cidr is 10.0.0.0/8; the
-    topology says 10.244.0.0/16; leave it out of the patch, or set network.podSubnets in the stack file
+    patches/controlplane/70-x.yaml:4 (cp1): cluster.controllerManager.extraArgs.cluster-cidr is 10.0.0.0/8, but
+    the stack file specifies 10.244.0.0/16; remove it from the patch, or set network.podSubnets in the stack file
     [topology-owned]
   files:
     controlplane/70-x.yaml: |
@@ -1863,8 +1869,8 @@
 - rule: topology-owned
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): KubeletConfig:extraArgs.hostname-override is other; the topology says
-    cp1; leave it out of the patch, or set the name of the node in the stack file [topology-owned]
+    patches/controlplane/70-x.yaml:4 (cp1): KubeletConfig:extraArgs.hostname-override is other, but the stack file
+    specifies cp1; remove it from the patch, or set the node's name in the stack file [topology-owned]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1873,8 +1879,8 @@
         hostname-override: [other]
 - rule: registered-taint
   line: >-
-    patches/worker/70-x.yaml:4 (w1): kubelet registers no machine with a taint whose effect is NoSchedul; write one of
-    NoSchedule, PreferNoSchedule, NoExecute [registered-taint]
+    patches/worker/70-x.yaml:4 (w1): the kubelet cannot register the node: unknown taint effect NoSchedul; use one
+    of NoSchedule, PreferNoSchedule, NoExecute [registered-taint]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1883,8 +1889,8 @@
             register-with-taints: a:NoExecute,b=c:NoSchedul
 - rule: registered-taint
   line: >-
-    patches/worker/70-x.yaml:6 (w1): kubelet registers no machine with a taint whose effect is NoSchedul; write one of
-    NoSchedule, PreferNoSchedule, NoExecute [registered-taint]
+    patches/worker/70-x.yaml:6 (w1): the kubelet cannot register the node: unknown taint effect NoSchedul; use one
+    of NoSchedule, PreferNoSchedule, NoExecute [registered-taint]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1895,8 +1901,8 @@
               - {key: b, effect: NoSchedul}
 - rule: registered-taint
   line: >-
-    patches/worker/70-x.yaml:4 (w1): kubelet registers no machine with a taint whose key a=b:NoSchedule is not a name of
-    1 to 63 letters, digits, -, _ and .; correct the key [registered-taint]
+    patches/worker/70-x.yaml:4 (w1): the kubelet cannot register the node: taint key a=b:NoSchedule is not a name
+    of 1 to 63 letters, digits, -, _ and .; fix the key [registered-taint]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1905,8 +1911,8 @@
             registerWithTaints: ["a=b:NoSchedule"]
 - rule: patch-word
   line: >-
-    patches/worker/70-x.yaml:4 (w1): $patch: deleted is not a word that Talos knows; write $patch: delete to
-    delete, or nothing to merge [patch-word]
+    patches/worker/70-x.yaml:4 (w1): unknown directive $patch: deleted; use $patch: delete to delete, or remove
+    $patch to merge [patch-word]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1915,7 +1921,7 @@
             $patch: deleted
 - rule: template-in-plain-file
   line: >-
-    patches/worker/70-x.yaml:3 (w1): is written as a template, and the file is used as it is; name it
+    patches/worker/70-x.yaml:3 (w1): contains template syntax, but only .j2 files are rendered; rename it to
     70-x.yaml.j2 [template-in-plain-file]
   files:
     worker/70-x.yaml: |
@@ -1926,8 +1932,7 @@
 - rule: talos-refuses
   line: >-
     patches/worker/70-x.yaml:7 (w1): UserVolumeConfig/data: provisioning.diskSelector.match: disk has no serail
-    in: disk.serail == 'a'; correct the patch, or the key of the stack file that it takes this from
-    [talos-refuses]
+    in: disk.serail == 'a'; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1939,8 +1944,8 @@
           match: disk.serail == 'a'
 - rule: interface-name
   line: >-
-    patches/worker/70-x.yaml:4 (w1): ens18 is no interface on proxmox, where the kernel counts them: eth0, eth1;
-    write eth0, or which one it is [interface-name]
+    patches/worker/70-x.yaml:4 (w1): no interface ens18 on proxmox, where interfaces are named eth0, eth1, ...;
+    use eth0 or another ethN name [interface-name]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1949,8 +1954,8 @@
             - {interface: ens18, dhcp: true}
 - rule: interface-name
   line: >-
-    patches/worker/70-x.yaml:3 (w1): enp6s19 is no interface on proxmox, where the kernel counts them: eth0, eth1;
-    write eth0, or which one it is [interface-name]
+    patches/worker/70-x.yaml:3 (w1): no interface enp6s19 on proxmox, where interfaces are named eth0, eth1, ...;
+    use eth0 or another ethN name [interface-name]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1958,8 +1963,8 @@
       name: enp6s19
 - rule: topology-owned
   line: >-
-    patches/node/w1/70-x.yaml:3 (w1): machine.install.disk is /dev/vda; the topology says /dev/sda; leave it out
-    of the patch [topology-owned]
+    patches/node/w1/70-x.yaml:3 (w1): machine.install.disk is /dev/vda, but the stack file specifies /dev/sda;
+    remove it from the patch [topology-owned]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -1967,8 +1972,8 @@
           disk: /dev/vda
 - rule: empty-unsets-nothing
   line: >-
-    patches/worker/71-y.yaml:3 (w1): WatchdogTimerConfig:timeout: 0s does not unset anything, and
-    patches/worker/70-x.yaml:4 stays; delete it with {$patch: delete} [empty-unsets-nothing]
+    patches/worker/71-y.yaml:3 (w1): WatchdogTimerConfig:timeout: 0s does not unset the value from
+    patches/worker/70-x.yaml:4; delete it with {$patch: delete} [empty-unsets-nothing]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1981,8 +1986,8 @@
       timeout: 0s
 - rule: empty-unsets-nothing
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.install.image: "" does not unset anything, and
-    patches/all/15-install.yaml.j2:5 stays; delete it with {$patch: delete} [empty-unsets-nothing]
+    patches/worker/70-x.yaml:3 (w1): machine.install.image: "" does not unset the value from
+    patches/all/15-install.yaml.j2:5; delete it with {$patch: delete} [empty-unsets-nothing]
   files:
     worker/70-x.yaml: |
       machine:
@@ -1990,7 +1995,8 @@
           image: ""
 - rule: argument
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): the API server does not start with --v; write v [argument]
+    patches/controlplane/70-x.yaml:4 (cp1): the API server will not start: the argument --v has leading dashes;
+    use v [argument]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -1999,8 +2005,8 @@
             --v: "2"
 - rule: argument
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): the API server does not start with oidc-client-id and without
-    oidc-issuer-url; set apiServer.oidc in the stack file, which has both [argument]
+    patches/controlplane/70-x.yaml:4 (cp1): the API server will not start: oidc-client-id requires
+    oidc-issuer-url; use apiServer.oidc in the stack file, which sets both [argument]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -2009,9 +2015,8 @@
             oidc-client-id: kubernetes
 - rule: default-route-twice
   line: >-
-    patches/worker/70-x.yaml:7 (w1): is a second default route, by 10.9.0.1, with the metric of the one by
-    192.168.1.1 (patches/all/20-network.yaml.j2:30); leave it out, or give it a metric above 1024
-    [default-route-twice]
+    patches/worker/70-x.yaml:7 (w1): a second default route via 10.9.0.1 has the same metric as the one via
+    192.168.1.1 (patches/all/20-network.yaml.j2:30); remove it, or set a metric above 1024 [default-route-twice]
   files:
     worker/70-x.yaml: |
       machine:
@@ -2025,9 +2030,8 @@
 - rule: default-route-twice
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:5 (w1): is a second default route, by 10.9.0.1, with the metric of the one by
-    192.168.1.1 (patches/all/21-links.yaml.j2:33); leave it out, or give it a metric above 1024
-    [default-route-twice]
+    patches/worker/70-x.yaml:5 (w1): a second default route via 10.9.0.1 has the same metric as the one via
+    192.168.1.1 (patches/all/21-links.yaml.j2:33); remove it, or set a metric above 1024 [default-route-twice]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2038,8 +2042,8 @@
 - rule: no-room
   warns: true
   line: >-
-    patches/worker/70-x.yaml:6 (w1): the volume data is on the disk that Talos is on, and EPHEMERAL takes all of it;
-    give EPHEMERAL a provisioning.maxSize in a VolumeConfig [no-room]
+    patches/worker/70-x.yaml:6 (w1): volume data is on the system disk, where EPHEMERAL takes all free space; set
+    provisioning.maxSize in a VolumeConfig for EPHEMERAL [no-room]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2051,8 +2055,8 @@
         minSize: 10GiB
 - rule: topology-owned
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.install.diskSelector is type: ssd; the topology says disk: /dev/sda; leave
-    it out of the patch [topology-owned]
+    patches/worker/70-x.yaml:3 (w1): machine.install.diskSelector is type: ssd, but the stack file specifies disk:
+    /dev/sda; remove it from the patch [topology-owned]
   files:
     worker/70-x.yaml: |
       machine:
@@ -2060,9 +2064,9 @@
           diskSelector: {type: ssd}
 - rule: api-port
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the API server listens at port 443, and clients look for it at
-    https://192.168.1.120:6443; give endpoint the port 443, or set cluster.controlPlane.localAPIServerPort to 6443
-    [api-port]
+    patches/controlplane/70-x.yaml:3 (cp1): the API server listens on port 443, but clients connect to
+    https://192.168.1.120:6443; use port 443 in the endpoint, or set cluster.controlPlane.localAPIServerPort to
+    6443 [api-port]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -2070,8 +2074,8 @@
           localAPIServerPort: 443
 - rule: talos-refuses
   line: >-
-    patches/worker/70-x.yaml.j2:3 (w1): machine.nodeLabels: "a/b/c" has more than one slash; correct the patch, or
-    the key of the stack file that it takes this from [talos-refuses]
+    patches/worker/70-x.yaml.j2:3 (w1): machine.nodeLabels: "a/b/c" has more than one slash; fix the patch, or the
+    stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml.j2: |
       machine:
@@ -2079,8 +2083,8 @@
           a/b/c: {{ secret("rack") }}
 - rule: registered-taint
   line: >-
-    patches/worker/70-x.yaml:5 (w1): kubelet registers no machine with a taint whose key "a b" is not a name of 1 to
-    63 letters, digits, -, _ and .; correct the key [registered-taint]
+    patches/worker/70-x.yaml:5 (w1): the kubelet cannot register the node: taint key "a b" is not a name of 1 to
+    63 letters, digits, -, _ and .; fix the key [registered-taint]
   files:
     worker/70-x.yaml: |
       machine:
@@ -2090,8 +2094,8 @@
               - {key: a b, effect: NoExecute}
 - rule: address-of-pods
   line: >-
-    patches/node/w1/70-x.yaml:4 (w1): 10.244.3.5/24 shares a network with the pods, which have 10.244.0.0/16; give
-    it an address of another network [address-of-pods]
+    patches/node/w1/70-x.yaml:4 (w1): 10.244.3.5/24 overlaps the pod subnet 10.244.0.0/16; use an address in
+    another network [address-of-pods]
   files:
     node/w1/70-x.yaml: |
       machine:
@@ -2102,8 +2106,8 @@
   warns: true
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): 10.96.3.5/24 shares a network with the services, which have 10.96.0.0/12; give
-    it an address of another network [address-of-services]
+    patches/worker/70-x.yaml:4 (w1): 10.96.3.5/24 overlaps the service subnet 10.96.0.0/12; use an address in
+    another network [address-of-services]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2112,8 +2116,8 @@
       addresses: [{ address: 10.96.3.5/24 }]
 - rule: unreached-gateway
   line: >-
-    patches/worker/70-x.yaml:7 (w1): the gateway 10.4.0.1 is in none of the networks of its link; name a router that
-    the link reaches, or give the link an address beside it [unreached-gateway]
+    patches/worker/70-x.yaml:7 (w1): gateway 10.4.0.1 is not in any network of its link; use a gateway that the
+    link can reach, or give the link an address in the gateway's network [unreached-gateway]
   files:
     worker/70-x.yaml: |
       machine:
@@ -2127,8 +2131,8 @@
 - rule: address-twice
   stack: two-workers
   line: >-
-    patches/worker/70-x.yaml:4 (w2): 10.3.0.5 is an address of w1 too; give each machine its own, in otherLinks in
-    the stack file or in a patch in node/ [address-twice]
+    patches/worker/70-x.yaml:4 (w2): 10.3.0.5 is also assigned to w1; give each node its own address, with
+    otherLinks in the stack file or with a patch in node/ [address-twice]
   files:
     worker/70-x.yaml: |
       machine:
@@ -2141,8 +2145,8 @@
   warns: true
   stack: behind-a-name
   line: >-
-    patches/worker/70-x.yaml:5 (w1): k8s.example.net is the name of the endpoint, and 192.168.1.50 is not its address; take
-    the name out, or give it 192.168.1.120 [endpoint-elsewhere]
+    patches/worker/70-x.yaml:5 (w1): maps the endpoint hostname k8s.example.net to the wrong address 192.168.1.50;
+    remove the hostname, or map it to 192.168.1.120 [endpoint-elsewhere]
   files:
     worker/70-x.yaml: |
       machine:
@@ -2157,8 +2161,8 @@
   warns: true
   stack: behind-a-name
   line: >-
-    patches/worker/70-x.yaml:3 (w1): k8s.example.net is the name of the endpoint, and 127.0.0.1 is not its address; take
-    the name out, or give it 192.168.1.120 [endpoint-elsewhere]
+    patches/worker/70-x.yaml:3 (w1): maps the endpoint hostname k8s.example.net to the wrong address 127.0.0.1;
+    remove the hostname, or map it to 192.168.1.120 [endpoint-elsewhere]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2167,8 +2171,8 @@
       hostnames: [k8s.example.net]
 - rule: server-of-pods
   line: >-
-    patches/all/70-x.yaml:4 (cp1, w1): 10.96.0.10 is in 10.96.0.0/12, the network of services, and a machine needs a
-    server before there are any; name one outside of the cluster, too [server-of-pods]
+    patches/all/70-x.yaml:4 (cp1, w1): 10.96.0.10 is in the service subnet 10.96.0.0/12, but the node needs a
+    server before any pod runs; add a server outside the cluster [server-of-pods]
   files:
     all/70-x.yaml: |
       machine:
@@ -2178,8 +2182,8 @@
 - rule: server-of-pods
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): 10.244.0.10 is in 10.244.0.0/16, the network of pods, and a machine needs a
-    server before there are any; name one outside of the cluster, too [server-of-pods]
+    patches/worker/70-x.yaml:3 (w1): 10.244.0.10 is in the pod subnet 10.244.0.0/16, but the node needs a server
+    before any pod runs; add a server outside the cluster [server-of-pods]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2187,8 +2191,8 @@
       ntp: { servers: [10.244.0.10] }
 - rule: etcd-members
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): force-new-cluster must not be given to etcd: every control plane that starts
-    would leave the others and begin a cluster of its own; take it out [etcd-members]
+    patches/controlplane/70-x.yaml:4 (cp1): unsafe etcd argument force-new-cluster: every control plane node would
+    leave the cluster at startup and form its own; remove it [etcd-members]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -2200,8 +2204,8 @@
 - rule: etcd-members
   stack: contract-1.14
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): etcd does not start with an election-timeout of 1000 and a heartbeat-interval
-    of 500; give it an election-timeout of 2500 or more [etcd-members]
+    patches/controlplane/70-x.yaml:4 (cp1): etcd will not start: election-timeout 1000 is too short for
+    heartbeat-interval 500; set election-timeout to at least 2500 [etcd-members]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -2210,8 +2214,8 @@
             heartbeat-interval: "500"
 - rule: authorization
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): the API server lets everybody do everything with authorization-mode
-    AlwaysAllow; take it out [authorization]
+    patches/controlplane/70-x.yaml:4 (cp1): authorization-mode AlwaysAllow gives every client full access to the
+    API server; remove it [authorization]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -2220,8 +2224,9 @@
             authorization-mode: Node,AlwaysAllow
 - rule: topology-owned
   line: >-
-    patches/all/70-x.yaml:4 (cp1, w1): machine.kubelet.extraConfig.clusterDomain is corp.example; the topology says
-    cluster.local; leave it out of the patch, or set network.dnsDomain in the stack file [topology-owned]
+    patches/all/70-x.yaml:4 (cp1, w1): machine.kubelet.extraConfig.clusterDomain is corp.example, but the stack
+    file specifies cluster.local; remove it from the patch, or set network.dnsDomain in the stack file
+    [topology-owned]
   files:
     all/70-x.yaml: |
       machine:
@@ -2230,8 +2235,8 @@
             clusterDomain: corp.example
 - rule: topology-owned
   line: >-
-    patches/controlplane/70-x.yaml:4 (cp1): cluster.apiServer.extraArgs.secure-port is 7443; the topology says 6443;
-    leave it out of the patch [topology-owned]
+    patches/controlplane/70-x.yaml:4 (cp1): cluster.apiServer.extraArgs.secure-port is 7443, but the stack file
+    specifies 6443; remove it from the patch [topology-owned]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -2241,15 +2246,15 @@
 - rule: cannot-be-merged
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml (w1): machine.kubelet.foo is not a key that Talos knows; correct the patch
+    patches/worker/70-x.yaml (w1): machine.kubelet.foo is not a key that Talos knows; fix the patch
     [cannot-be-merged]
   files:
     worker/70-x.yaml: |
       [{"op": "add", "path": "/machine/kubelet/foo", "value": 1}]
 - rule: too-large
   line: >-
-    patches/all/70-x.yaml:9 (cp1, w1): the volumes on the disk that Talos is on need 45 GiB, and it has 40; make them
-    smaller, or the disk larger [too-large]
+    patches/all/70-x.yaml:9 (cp1, w1): the volumes need 45 GiB, but the system disk has 40 GiB; shrink the volumes
+    or enlarge the disk [too-large]
   files:
     all/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2269,8 +2274,8 @@
 - rule: unknown-kind
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml:2 (w1): RegistryMirrorConfig is known since Talos 1.12; the node runs v1.11.6; write
-    machine.registries.mirrors, or run Talos v1.12.0 or newer [unknown-kind]
+    patches/worker/70-x.yaml:2 (w1): RegistryMirrorConfig requires Talos 1.12, but the node runs v1.11.6; use
+    machine.registries.mirrors, or upgrade to Talos v1.12.0 or later [unknown-kind]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1

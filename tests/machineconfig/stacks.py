@@ -1,4 +1,4 @@
-"""Stacks for tests of rendering: small, whole, and easy to change in one thing."""
+"""Small, complete stacks for rendering tests, and helpers to vary them."""
 
 import copy
 import shutil
@@ -45,14 +45,14 @@ _HOMELAB: dict[str, Any] = {
 
 
 def raw(**changes: Any) -> dict[str, Any]:
-    """A stack of one control plane and one worker on Proxmox; a change is a path with `__` between its keys."""
+    """Return a Proxmox stack with one control plane node and one worker. In a keyword, ``__`` separates nested keys."""
     cluster = copy.deepcopy(_HOMELAB)
     for path, value in changes.items():
-        *above, last = path.split("__")
-        at = cluster
-        for key in above:
-            at = at.setdefault(key, {})
-        at[last] = value
+        *parents, last = path.split("__")
+        parent = cluster
+        for key in parents:
+            parent = parent.setdefault(key, {})
+        parent[last] = value
     return cluster
 
 
@@ -60,7 +60,7 @@ ONE_INTERFACE: dict[str, Any] = {"nodes": [{**node, "networkDevices": []} for no
 
 
 def stack(**changes: Any) -> Topology:
-    """The topology of such a stack."""
+    """Load the topology of ``raw(**changes)``."""
     return load(raw(**changes))
 
 
@@ -86,7 +86,7 @@ BONDED: dict[str, Any] = {
     },
     "nodes": BARE_METAL["nodes"],
 }
-"""Every address is on VLAN 20 of a bond."""
+"""Bare metal with every address on VLAN 20 of a bond."""
 
 DUAL: dict[str, Any] = {
     **BONDED,
@@ -101,7 +101,7 @@ DUAL: dict[str, Any] = {
     "network__serviceSubnets": ["10.96.0.0/12", "fd00:96::/112"],
     "firewall": {"talosApi": ["0.0.0.0/0", "::/0"]},
 }
-"""The same with addresses of both families of IP."""
+"""The bonded stack with dual-stack addresses."""
 IPV6_FIRST: dict[str, Any] = {
     **DUAL,
     "nodes": [{**node, "address": node["address"][::-1]} for node in DUAL["nodes"]],
@@ -110,7 +110,7 @@ IPV6_FIRST: dict[str, Any] = {
 
 
 def write(root: Path, files: dict[str, str]) -> Path:
-    """A folder of patches."""
+    """Write files below a patches directory, and return that directory."""
     for name, text in files.items():
         path = root / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -119,19 +119,19 @@ def write(root: Path, files: dict[str, str]) -> Path:
 
 
 class RenderingError(FindingsError):
-    """What is wrong with the patches of one or more nodes."""
+    """The patches of one or more nodes failed to render."""
 
 
 def render_node(topology: Topology, node: Node, *, root: Path) -> tuple[Patch, ...]:
-    """The patches of a node; raises RenderingError."""
-    made = rendered_node(topology, node, Sources(root))
-    if made.findings:
-        raise RenderingError(made.findings)
-    return made.patches
+    """Render a node's patches, or raise RenderingError."""
+    result = rendered_node(topology, node, Sources(root))
+    if result.findings:
+        raise RenderingError(result.findings)
+    return result.patches
 
 
 def render_cluster(topology: Topology, *, root: Path) -> dict[str, tuple[Patch, ...]]:
-    """The patches of all nodes; raises RenderingError."""
+    """Render the patches of all nodes, or raise RenderingError."""
     patches, findings = render_stack(topology, root)
     if findings:
         raise RenderingError(findings)
@@ -139,32 +139,32 @@ def render_cluster(topology: Topology, *, root: Path) -> dict[str, tuple[Patch, 
 
 
 def check_patches(topology: Topology, patches: Mapping[str, Sequence[Patch]]) -> tuple[Finding, ...]:
-    """What is wrong with rendered patches by themselves."""
+    """Run the patch checks, without the final config checks."""
     return said_once(finding for finding in patch_findings(topology, patches) if not waived(topology, finding))
 
 
 def rendered(topology: Topology, name: str, root: Path = PATCHES) -> tuple[Patch, ...]:
-    """The patches of a node by its name."""
+    """Render the patches of a node, given by name."""
     return render_node(topology, topology.node(name), root=root)
 
 
 def refused(topology: Topology, name: str, root: Path) -> tuple[Finding, ...]:
-    """The findings with which a rendering is refused."""
+    """Return the findings from a rendering that must fail."""
     try:
         rendered(topology, name, root)
     except RenderingError as error:
         return error.findings
-    raise AssertionError("nothing was refused")
+    raise AssertionError("the rendering did not fail")
 
 
 def found(topology: Topology, root: Path) -> list[str]:
-    """The lines of the findings in patches for all nodes of a stack, without the checks' ids."""
+    """Return the patch check findings for all nodes as text, without the check ids."""
     patches = {node.name: rendered(topology, node.name, root) for node in topology.nodes}
     return [str(replace(finding, check="")) for finding in check_patches(topology, patches)]
 
 
 def refused_and_warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """What a preview says of a stack with more patches than the repo's: what is refused, and what is warned of."""
+    """Return the errors and the warnings for a stack that has ``files`` in addition to the built-in patches."""
     root = folder / "patches"
     shutil.copytree(PATCHES, root, dirs_exist_ok=True)
     try:

@@ -1,4 +1,4 @@
-"""When a client certificate is made anew, and for how long."""
+"""When a client certificate is renewed, and for how long."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -9,41 +9,41 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.identity import end_of
 from talos_stacks.machinery.pki import client_certificate
 
-MADE = datetime(2030, 1, 1, 12, tzinfo=UTC)
-CA = generate_secrets(now=MADE).os
+ISSUED = datetime(2030, 1, 1, 12, tzinfo=UTC)
+CA = generate_secrets(now=ISSUED).os
 YEAR = timedelta(days=365)
-OLD = client_certificate(CA, now=MADE)
+OLD = client_certificate(CA, now=ISSUED)
 
 
 @pytest.mark.parametrize(
     ("days", "renewed"), [(0, False), (240, False), (244, True), (364, True), (366, True), (3000, True)]
 )
-def test_it_is_made_anew_in_its_last_third_and_at_any_time_after_it(days: int, renewed: bool) -> None:
-    assert (successor(OLD.crt, CA.crt, CA.key, MADE + timedelta(days=days)) is not None) is renewed
+def test_renews_in_the_last_third_and_after_expiry(days: int, renewed: bool) -> None:
+    assert (successor(OLD.crt, CA.crt, CA.key, ISSUED + timedelta(days=days)) is not None) is renewed
 
 
-def test_the_new_one_lasts_a_year() -> None:
-    now = MADE + timedelta(days=300)
-    made = successor(OLD.crt, CA.crt, CA.key, now)
-    assert made is not None and end_of(made[0]) == now + YEAR
+def test_renewed_certificate_lasts_a_year() -> None:
+    now = ISSUED + timedelta(days=300)
+    successor_pair = successor(OLD.crt, CA.crt, CA.key, now)
+    assert successor_pair is not None and end_of(successor_pair[0]) == now + YEAR
 
 
-def test_one_that_was_to_be_short_stays_so() -> None:
-    short = client_certificate(CA, now=MADE, lifetime=timedelta(days=3))
-    made = successor(short.crt, CA.crt, CA.key, MADE + YEAR)
-    assert made is not None and end_of(made[0]) == MADE + YEAR + timedelta(days=3)
+def test_short_lived_certificate_keeps_its_lifetime() -> None:
+    short = client_certificate(CA, now=ISSUED, lifetime=timedelta(days=3))
+    successor_pair = successor(short.crt, CA.crt, CA.key, ISSUED + YEAR)
+    assert successor_pair is not None and end_of(successor_pair[0]) == ISSUED + YEAR + timedelta(days=3)
 
 
-def test_it_ends_with_its_authority_and_is_not_made_for_less_than_there_is() -> None:
-    late = client_certificate(CA, now=MADE + 9.5 * YEAR, lifetime=timedelta(days=100))
-    now = MADE + 9.5 * YEAR + timedelta(days=90)
-    made = successor(late.crt, CA.crt, CA.key, now)
-    assert made is not None and now + timedelta(days=80) < end_of(made[0]) < end_of(CA.crt)
-    assert successor(made[0], CA.crt, CA.key, end_of(CA.crt) - timedelta(days=5)) is None
+def test_renewal_is_capped_by_the_ca_and_never_shortens() -> None:
+    late = client_certificate(CA, now=ISSUED + 9.5 * YEAR, lifetime=timedelta(days=100))
+    now = ISSUED + 9.5 * YEAR + timedelta(days=90)
+    successor_pair = successor(late.crt, CA.crt, CA.key, now)
+    assert successor_pair is not None and now + timedelta(days=80) < end_of(successor_pair[0]) < end_of(CA.crt)
+    assert successor(successor_pair[0], CA.crt, CA.key, end_of(CA.crt) - timedelta(days=5)) is None
 
 
-def test_what_is_no_authority_is_said_without_its_key() -> None:
-    with pytest.raises(ValueError, match="cannot be read") as refused:
-        successor(OLD.crt, CA.crt, "no key", MADE + YEAR)
-    assert "no key" not in str(refused.value)
-    assert successor(OLD.crt, CA.crt, "no key", MADE) is None
+def test_invalid_ca_error_does_not_show_the_key() -> None:
+    with pytest.raises(ValueError, match="cannot be read") as caught:
+        successor(OLD.crt, CA.crt, "no key", ISSUED + YEAR)
+    assert "no key" not in str(caught.value)
+    assert successor(OLD.crt, CA.crt, "no key", ISSUED) is None

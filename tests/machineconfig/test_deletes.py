@@ -1,4 +1,4 @@
-"""`$patch: delete` of what is not there does nothing, where Talos would refuse the patch."""
+"""``$patch: delete`` of an absent value has no effect, although Talos itself would reject the patch."""
 
 from pathlib import Path
 from typing import Any
@@ -13,7 +13,7 @@ VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\
 
 
 def texts(patches: Path, **changes: Any) -> list[str]:
-    """The configurations of all nodes."""
+    """Return the final configs of all nodes."""
     plan = make_plan(raw(**changes), patches=patches)
     finals = [made(plan.topology, node, plan.patches[node.name]) for node in plan.topology.nodes]
     return [final.text for final in finals if isinstance(final, Final)]
@@ -38,20 +38,20 @@ ANYWHERE = (
         *(({"versions": IN_DOCUMENTS}, text) for text in ANYWHERE),
     ],
 )
-def test_a_delete_of_what_is_not_there_changes_nothing(text: str, versions: dict[str, Any], tmp_path: Path) -> None:
+def test_deleting_an_absent_value_changes_nothing(text: str, versions: dict[str, Any], tmp_path: Path) -> None:
     changes = {**versions, "network__timeServers": []}
     assert refused_and_warned(tmp_path, {"all/70-x.yaml": text}, **changes) == ((), ())
     assert texts(tmp_path / "patches", **changes) == texts(PATCHES, **changes)
 
 
-def test_a_document_of_the_program_can_be_deleted_on_its_own_level(tmp_path: Path) -> None:
+def test_built_in_document_can_be_deleted_in_its_layer(tmp_path: Path) -> None:
     rule = "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: kubernetes-api\n$patch: delete\n"
     firewall = {"talosApi": ["10.9.0.0/24"], "kubernetesApi": ["10.9.0.0/24"]}
     refused = refused_and_warned(tmp_path, {"all/70-x.yaml": rule}, firewall=firewall)[0]
     assert {line.rpartition(" ")[2] for line in refused} == {"[firewall-locks-out]"}
 
 
-def test_the_label_that_keeps_load_balancers_away_goes_from_all_nodes_that_have_it(tmp_path: Path) -> None:
+def test_load_balancer_exclusion_label_can_be_deleted_everywhere(tmp_path: Path) -> None:
     label = "node.kubernetes.io/exclude-from-external-load-balancers"
     text = f"machine: {{nodeLabels: {{{label}: {{$patch: delete}}}}}}\n"
     assert label in "".join(texts(PATCHES))
@@ -68,12 +68,9 @@ def test_the_label_that_keeps_load_balancers_away_goes_from_all_nodes_that_have_
         ("machine.nodeLabels", "KubeNodeConfig"),
     ],
 )
-def test_a_delete_of_a_section_that_lives_on_in_a_document_is_warned_of(
-    section: str, document: str, tmp_path: Path
-) -> None:
+def test_deleting_a_section_that_moved_to_a_document_warns(section: str, document: str, tmp_path: Path) -> None:
     keys = section.split(".")
     files = {"controlplane/70-x.yaml": f"{': {'.join(keys)}: {{$patch: delete{'}' * len(keys)}\n"}
     refused, (warned,) = refused_and_warned(tmp_path, files, versions=IN_DOCUMENTS)
-    assert (
-        not refused and f"70-x.yaml:1 (cp1): {section} is not deleted: contract v1.14 has it in {document};" in warned
-    )
+    assert not refused
+    assert f"70-x.yaml:1 (cp1): deleting {section} has no effect: contract v1.14 keeps it in {document};" in warned

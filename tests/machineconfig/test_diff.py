@@ -1,4 +1,4 @@
-"""Two configurations compared: nothing is missed, nothing is said twice, secrets stay hidden."""
+"""Diffing two configs: every change is reported exactly once, and secrets stay hidden."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ def changes(old: Any, new: Any) -> list[tuple[str, str]]:
     return [(change.kind, change.place) for change in compare({"v1alpha1": old}, {"v1alpha1": new})]
 
 
-def test_what_is_lost_comes_first_then_places_in_order() -> None:
+def test_removals_come_first_then_paths_in_order() -> None:
     old = {"machine": {"b": 1, "z": 1, "y": {"p": 1, "q": 2}}}
     new = {"machine": {"b": 2, "a": 1, "z": 1}}
     assert changes(old, new) == [
@@ -27,7 +27,7 @@ def test_what_is_lost_comes_first_then_places_in_order() -> None:
     ]
 
 
-def test_documents_are_told_apart_by_kind_and_name_and_the_main_one_comes_first() -> None:
+def test_documents_match_by_title_with_v1alpha1_first() -> None:
     old = {"v1alpha1": {"a": 1}, "VLANConfig/x": {"kind": "VLANConfig"}, "TimeSyncConfig": {"enabled": True}}
     new = {"v1alpha1": {"a": 2}, "VLANConfig/y": {"kind": "VLANConfig"}, "TimeSyncConfig": {"enabled": False}}
     assert [(change.kind, change.place) for change in compare(old, new)] == [
@@ -38,7 +38,7 @@ def test_documents_are_told_apart_by_kind_and_name_and_the_main_one_comes_first(
     ]
 
 
-def test_entries_of_lists_keep_their_names() -> None:
+def test_list_entries_are_matched_by_name() -> None:
     old = {"interfaces": [{"interface": "eth0", "mtu": 1}, {"interface": "eth1", "mtu": 2}]}
     new = {"interfaces": [{"interface": "eth1", "mtu": 3}]}
     assert changes(old, new) == [
@@ -48,13 +48,13 @@ def test_entries_of_lists_keep_their_names() -> None:
     ]
 
 
-def test_an_entry_in_the_middle_of_a_list_is_one_change() -> None:
+def test_change_in_the_middle_of_a_list_is_one_change() -> None:
     assert changes({"l": ["a", "b", "c"]}, {"l": ["a", "c"]}) == [("removed", "l[1]")]
     assert changes({"l": ["a", "c"]}, {"l": ["a", "b", "c"]}) == [("added", "l[1]")]
     assert changes({"l": ["a", "b"]}, {"l": ["a", "x"]}) == [("changed", "l[1]")]
 
 
-def test_an_entry_that_becomes_something_else_is_lost_at_its_old_place() -> None:
+def test_entry_that_changes_type_is_removed_at_its_old_index() -> None:
     assert changes({"l": ["x", ["y"], [], []]}, {"l": [[], "z"]}) == [
         ("removed", "l[0]"),
         ("removed", "l[1][0]"),
@@ -63,14 +63,14 @@ def test_an_entry_that_becomes_something_else_is_lost_at_its_old_place() -> None
     ]
 
 
-def test_another_order_is_a_change() -> None:
+def test_reordering_is_a_change() -> None:
     (change,) = compare({"d": {"l": [{"name": "a"}, {"name": "b"}]}}, {"d": {"l": [{"name": "b"}, {"name": "a"}]}})
     assert (change.place, change.reordered, change.old, change.new) == ("d:l", True, ["a", "b"], ["b", "a"])
     assert changes({"l": ["a", "b"]}, {"l": ["b", "a"]})
 
 
 @pytest.mark.parametrize(("old", "new"), [(True, 1), (0, False), ("1", 1), (None, ""), ({}, []), ({}, None), ([], "a")])
-def test_values_of_another_type_are_different(old: Any, new: Any) -> None:
+def test_values_of_different_types_differ(old: Any, new: Any) -> None:
     assert changes({"a": old}, {"a": new})
 
 
@@ -84,11 +84,11 @@ DOCUMENTS = st.dictionaries(st.sampled_from(["v1alpha1", "A", "B/x"]), VALUES, m
 
 @given(DOCUMENTS, DOCUMENTS)
 @settings(max_examples=300)
-def test_there_is_no_change_exactly_where_nothing_is_different(old: Any, new: Any) -> None:
-    found = compare(old, new)
+def test_diff_is_empty_exactly_when_configs_are_equal(old: Any, new: Any) -> None:
+    differences = compare(old, new)
     assert compare(old, old) == () and compare(new, new) == ()
-    assert bool(found) == (repr(_sorted(old)) != repr(_sorted(new)))
-    for change in found:
+    assert bool(differences) == (repr(_sorted(old)) != repr(_sorted(new)))
+    for change in differences:
         side = old if change.kind == "removed" else new
         assert change.reordered or change.path in dict(leaves(side[change.document]))
 
@@ -117,7 +117,7 @@ BUNDLE = placeholder_bundle()
         (("systemDiskEncryption", "keys", 0, "static", "passphrase"), "x"),
     ],
 )
-def test_secrets_in_clear_are_known_by_place_and_by_looks(path: Any, value: str) -> None:
+def test_plaintext_secrets_are_detected_by_path_and_format(path: Any, value: str) -> None:
     assert looks_secret(path, value)
 
 
@@ -134,11 +134,11 @@ def test_secrets_in_clear_are_known_by_place_and_by_looks(path: Any, value: str)
         (("machine", "sysctls", "net.core.somaxconn"), "1024"),
     ],
 )
-def test_what_people_need_to_read_is_shown(path: Any, value: str) -> None:
+def test_ordinary_values_are_not_treated_as_secrets(path: Any, value: str) -> None:
     assert not looks_secret(path, value)
 
 
-def test_every_machine_secret_has_a_mark() -> None:
+def test_every_machine_secret_has_a_marker() -> None:
     marks = {mark for _, mark in machine_secrets(BUNDLE)}
     assert {"<certs.os.key>", "<certs.k8sserviceaccount.key>", "<trustdinfo.token>", "<cluster.secret>"} <= marks
     assert len(marks) == 14

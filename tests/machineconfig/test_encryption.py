@@ -1,4 +1,4 @@
-"""Keys that a TPM seals, on machines that may have none, and one that kubeadm has not."""
+"""Disk encryption keys and the TPM, and Secret encryption during a kubeadm migration."""
 
 from pathlib import Path
 from typing import Any
@@ -30,38 +30,36 @@ def refused(folder: Path, text: str, **changes: Any) -> tuple[str, ...]:
 
 @pytest.mark.parametrize("text", SEALED)
 @pytest.mark.parametrize("changes", [{}, SECURE])
-def test_a_virtual_machine_without_a_tpm_seals_no_key(text: str, changes: dict[str, Any], tmp_path: Path) -> None:
+def test_tpm_key_is_rejected_on_a_vm_without_tpm(text: str, changes: dict[str, Any], tmp_path: Path) -> None:
     (line,) = refused(tmp_path, text, **changes)
-    assert (
-        "(w1): seals a key with a TPM, and the machine has none; set tpm: true for it in the stack file, or use" in line
-    )
+    assert "(w1): requires a TPM, but the node has none; set tpm: true on the node in the stack file, or use" in line
 
 
 @pytest.mark.parametrize("text", SEALED)
-def test_a_virtual_machine_with_a_tpm_and_secure_boot_may_seal_one(text: str, tmp_path: Path) -> None:
+def test_tpm_key_on_a_vm_needs_tpm_and_secure_boot(text: str, tmp_path: Path) -> None:
     nodes = [node | {"tpm": True} for node in raw()["nodes"]]
     assert refused(tmp_path, text, nodes=nodes, **SECURE) == ()
     (line,) = refused(tmp_path, text, nodes=nodes)
-    assert "not for secure boot" in line
+    assert "is not a Secure Boot image" in line
 
 
 @pytest.mark.parametrize("text", SEALED)
-def test_a_machine_that_boots_without_secure_boot_seals_no_key(text: str, tmp_path: Path) -> None:
+def test_tpm_key_is_rejected_without_secure_boot(text: str, tmp_path: Path) -> None:
     (line,) = refused(tmp_path, text, **BARE_METAL)
-    assert "the image default is not for secure boot, without which Talos cannot seal it; set secureBoot: true" in line
+    assert "to seal the key with the TPM, but image default is not a Secure Boot image; set secureBoot: true" in line
 
 
 @pytest.mark.parametrize("text", SEALED)
-def test_a_machine_with_secure_boot_may_seal_one(text: str, tmp_path: Path) -> None:
+def test_tpm_key_is_allowed_with_secure_boot(text: str, tmp_path: Path) -> None:
     assert refused(tmp_path, text, **BARE_METAL, **SECURE) == ()
 
 
-def test_a_key_of_another_kind_is_clean(tmp_path: Path) -> None:
+def test_other_key_types_need_no_tpm(tmp_path: Path) -> None:
     assert refused(tmp_path, SEALED[0].replace("tpm: {}", "kms: {endpoint: 'https://kms.example.net'}")) == ()
 
 
 @pytest.mark.parametrize(("talos", "word"), [("v1.13.9", "none"), ("v1.14.1", "reads")])
-def test_beside_kubeadm_a_stack_is_warned_of_a_key_that_only_talos_has(talos: str, word: str, tmp_path: Path) -> None:
+def test_secret_encryption_during_a_migration_warns(talos: str, word: str, tmp_path: Path) -> None:
     changes = {
         "versions__talos": talos,
         "secrets": {"importFrom": "pki"},
@@ -70,22 +68,22 @@ def test_beside_kubeadm_a_stack_is_warned_of_a_key_that_only_talos_has(talos: st
         "nodes": [raw()["nodes"][0] | {"replaces": "master-1"}],
     }
     (line,) = refused_and_warned(tmp_path, {}, **changes)[1]
-    assert "(cp1): encrypts Secrets in etcd, which kubeadm's API servers read only if this key was theirs" in line
-    assert f"write `apiServer: {{ encryption: {word} }}` in the stack file until `kubeadm` is gone" in line
+    assert "(cp1): encrypts Secrets in etcd, and the kubeadm API servers can read them only if they have" in line
+    assert f"set `apiServer: {{ encryption: {word} }}` in the stack file until you remove the `kubeadm` section" in line
     assert refused_and_warned(tmp_path, {}, **changes, apiServer={"encryption": word}) == ((), ())
 
 
 def keys(final: Final) -> dict[str, dict[int, str]]:
-    """The kinds of the keys by their slots, by the volume."""
-    found = final.all_at("encryption", kinds=("VolumeConfig", "UserVolumeConfig"))
+    """Return the key type in each slot, by volume."""
+    volumes = final.all_at("encryption", kinds=("VolumeConfig", "UserVolumeConfig"))
     return {
         title: {key["slot"]: next(kind for kind in key if kind != "slot") for key in encryption["keys"]}
-        for title, _, encryption in found
+        for title, _, encryption in volumes
     }
 
 
 @pytest.mark.parametrize("versions", [{}, {"versions": IN_DOCUMENTS}])
-def test_the_stack_file_says_what_opens_the_disks(versions: dict[str, Any]) -> None:
+def test_disk_encryption_settings_become_volume_keys(versions: dict[str, Any]) -> None:
     nodes = raw()["nodes"]
     nodes[1] |= {
         "volumes": {"data": {"slot": 1, "size": 10}, "ceph": {"slot": 2, "size": 10, "filesystem": "none"}},

@@ -1,4 +1,4 @@
-"""Whom the ingress firewall keeps out, where a patch makes or changes it."""
+"""Traffic that is blocked when a patch adds or changes firewall rules."""
 
 from pathlib import Path
 from typing import Any
@@ -24,53 +24,51 @@ def refused(folder: Path, *texts: str, **changes: Any) -> tuple[str, ...]:
     return refused_and_warned(folder, {"controlplane/70-x.yaml.j2": "---\n".join(texts)}, **changes)[0]
 
 
-def test_a_block_without_rules_says_who_is_kept_from_what(tmp_path: Path) -> None:
+def test_default_block_without_rules_lists_blocked_traffic(tmp_path: Path) -> None:
     (line,) = refused(tmp_path, ACTION % "block", network__cni="flannel")
     assert line.startswith(
-        "patches/controlplane/70-x.yaml.j2:3 (cp1): blocks what no rule lets in, and keeps operators and this program"
+        "patches/controlplane/70-x.yaml.j2:3 (cp1): the default action blocks operators and talos-stacks"
         " from the Talos API (50000/tcp), w1 from trustd (50001/tcp), w1 from the Kubernetes API (6443/tcp),"
-        " w1 from the pod network (4789/udp); describe the firewall in the stack file instead (firewall)"
+        " w1 from the pod network (4789/udp), because no rule allows it; use the firewall section of the stack file"
     )
 
 
-def test_a_block_with_rules_for_all_who_must_get_in_is_clean(tmp_path: Path) -> None:
+def test_default_block_with_all_required_rules_passes(tmp_path: Path) -> None:
     assert refused(tmp_path, ACTION % "block", *OPEN) == ()
 
 
-def test_the_pod_network_needs_the_nodes_addresses_of_both_families(tmp_path: Path) -> None:
+def test_pod_network_rule_must_cover_both_ip_families(tmp_path: Path) -> None:
     pods = RULE % ("pods", "4789", "udp", "%s")
     changes = {**DUAL, "firewall": None, "network__cni": "flannel"}
     (line,) = refused(tmp_path, ACTION % "block", *OPEN, pods % NODES, **changes)
-    assert "NetworkRuleConfig/pods keeps w1 from the pod network (4789/udp)" in line
+    assert "NetworkRuleConfig/pods blocks w1 from the pod network (4789/udp)" in line
     both = (pods % NODES).replace("}]", "}, {subnet: 'fd00:1::/64'}]")
     assert refused(tmp_path, ACTION % "block", *OPEN, both, **changes) == ()
 
 
 def test_control_planes_must_reach_each_others_etcd(tmp_path: Path) -> None:
-    planes = [
-        {"name": f"cp{at}", "role": "controlplane", "address": f"192.168.1.12{at}", "cores": 4, "memory": 8192}
-        for at in range(1, 4)
+    control_planes = [
+        {"name": f"cp{number}", "role": "controlplane", "address": f"192.168.1.12{number}", "cores": 4, "memory": 8192}
+        for number in range(1, 4)
     ]
     narrow = RULE % ("etcd", "2379-2380", "tcp", "192.168.1.121/32")
     rest = RULE % ("cluster", "6443, 10250", "tcp", NODES)
-    lines = refused(tmp_path, ACTION % "block", OPEN[0], rest, narrow, nodes=planes)
-    assert any("(cp1): NetworkRuleConfig/etcd keeps cp2, cp3 from etcd (2379-2380/tcp)" in line for line in lines)
-    assert any("(cp2): NetworkRuleConfig/etcd keeps cp3 from etcd (2379-2380/tcp)" in line for line in lines)
+    lines = refused(tmp_path, ACTION % "block", OPEN[0], rest, narrow, nodes=control_planes)
+    assert any("(cp1): NetworkRuleConfig/etcd blocks cp2 and cp3 from etcd (2379-2380/tcp)" in line for line in lines)
+    assert any("(cp2): NetworkRuleConfig/etcd blocks cp3 from etcd (2379-2380/tcp)" in line for line in lines)
 
 
-def test_an_exception_shuts_out_too(tmp_path: Path) -> None:
+def test_except_subnet_counts_as_blocked(tmp_path: Path) -> None:
     api = (RULE % ("cluster", "2379-2380, 6443, 10250", "tcp", NODES)).replace("24}", "24, except: 192.168.1.122/32}")
     (line,) = refused(tmp_path, ACTION % "block", OPEN[0], api)
-    assert "NetworkRuleConfig/cluster keeps w1 from the Kubernetes API (6443/tcp)" in line
+    assert "NetworkRuleConfig/cluster blocks w1 from the Kubernetes API (6443/tcp)" in line
 
 
 @pytest.mark.parametrize("ports", ["1-65535", "32768-60999", "40000-41000"])
 @pytest.mark.parametrize("protocol", ["udp", "tcp"])
-def test_a_rule_over_the_ports_of_answers_is_refused_where_the_default_is_accept(
-    ports: str, protocol: str, tmp_path: Path
-) -> None:
+def test_ephemeral_port_rule_is_rejected_with_default_accept(ports: str, protocol: str, tmp_path: Path) -> None:
     lines = refused(tmp_path, RULE % ("wide", ports, protocol, NODES))
-    assert f"drops the answers to the node's own {protocol.upper()} connections from outside of its subnets" in lines[0]
+    assert f"drops replies to the node's outgoing {protocol.upper()} connections (such as DNS, NTP and" in lines[0]
 
 
 @pytest.mark.parametrize(
@@ -82,36 +80,36 @@ def test_a_rule_over_the_ports_of_answers_is_refused_where_the_default_is_accept
         (ACTION % "block", *OPEN, RULE % ("wide", "1-65535", "udp", NODES)),
     ],
 )
-def test_a_rule_that_shuts_out_no_answers_is_clean(texts: tuple[str, ...], tmp_path: Path) -> None:
+def test_rule_that_drops_no_replies_passes(texts: tuple[str, ...], tmp_path: Path) -> None:
     assert refused(tmp_path, *texts) == ()
 
 
-def test_a_rule_alone_shuts_its_ports_to_others(tmp_path: Path) -> None:
+def test_rule_closes_its_ports_with_default_accept(tmp_path: Path) -> None:
     (line,) = refused(tmp_path, RULE % ("kubernetes", "6443", "tcp", "192.168.1.121/32"))
-    assert "NetworkRuleConfig/kubernetes keeps w1 from the Kubernetes API (6443/tcp)" in line
+    assert "NetworkRuleConfig/kubernetes blocks w1 from the Kubernetes API (6443/tcp)" in line
 
 
-def test_the_stack_files_own_firewall_is_clean_until_a_patch_narrows_it(tmp_path: Path) -> None:
+def test_stack_firewall_passes_until_a_patch_narrows_it(tmp_path: Path) -> None:
     assert refused_and_warned(tmp_path, {}, **FIREWALL)[0] == ()
     files = {"node/cp1/70-x.yaml": RULE % ("talos-api", "50000", "tcp", NODES)}
     (line,) = refused_and_warned(tmp_path, files, **FIREWALL)[0]
     assert line.startswith(
-        "patches/node/cp1/70-x.yaml:5 (cp1): NetworkRuleConfig/talos-api keeps operators in 10.1.0.0"
+        "patches/node/cp1/70-x.yaml:5 (cp1): NetworkRuleConfig/talos-api blocks operators in 10.1.0.0"
     )
 
 
-def test_a_rule_of_the_stack_file_that_a_patch_deletes_is_missed(tmp_path: Path) -> None:
+def test_deleting_a_stack_firewall_rule_is_rejected(tmp_path: Path) -> None:
     delete = "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: talos-api\n$patch: delete\n"
     (line,) = refused_and_warned(tmp_path, {"node/cp1/70-x.yaml": delete}, **FIREWALL)[0]
-    assert "blocks what no rule lets in, and keeps operators in 10.1.0.0/16 from the Talos API (50000/tcp)" in line
+    assert "the default action blocks operators in 10.1.0.0/16 from the Talos API (50000/tcp)" in line
 
 
-def test_nodes_that_speak_over_kubespan_pass_the_firewall(tmp_path: Path) -> None:
+def test_kubespan_traffic_bypasses_the_firewall(tmp_path: Path) -> None:
     span = "apiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n"
     (line,) = refused(tmp_path, ACTION % "block", span)
-    assert "and keeps operators and this program from the Talos API (50000/tcp); describe" in line
+    assert "blocks operators and talos-stacks from the Talos API (50000/tcp), because no rule" in line
 
 
-def test_subnets_that_are_secrets_are_not_judged(tmp_path: Path) -> None:
+def test_secret_subnets_are_not_checked(tmp_path: Path) -> None:
     rule = RULE % ("api", "50000", "tcp", "{{ secret('net') | flow }}")
     assert refused(tmp_path, ACTION % "block", rule) == ()

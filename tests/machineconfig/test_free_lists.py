@@ -1,4 +1,4 @@
-"""Lists inside free-form maps: patches append to each other and to what Talos generates."""
+"""Lists inside free-form maps, where patches append to each other and to the generated config."""
 
 from pathlib import Path
 
@@ -21,8 +21,8 @@ PROVIDER = "machine: {kubelet: {credentialProviderConfig: {providers: [{name: %s
 @pytest.mark.parametrize(
     ("first", "second", "place"),
     [
-        ("", EXEMPT % "kube-system, web", "first in what Talos generates"),
-        ("", WHOLE, "first in what Talos generates"),
+        ("", EXEMPT % "kube-system, web", "first in the generated base config"),
+        ("", WHOLE, "first in the generated base config"),
         (EXEMPT % "web", EXEMPT % "web", "first in patches/controlplane/70-a.yaml:1"),
         ("", EXEMPT % "web, web", "first in patches/controlplane/71-b.yaml:1"),
         (TAINT % "NoSchedule", TAINT % "NoSchedule, value: x", "first in patches/controlplane/70-a.yaml:1"),
@@ -31,13 +31,11 @@ PROVIDER = "machine: {kubelet: {credentialProviderConfig: {providers: [{name: %s
         ("", WEBHOOK % "a", "first in patches/controlplane/71-b.yaml:1"),
     ],
 )
-def test_an_entry_that_would_stand_twice_is_refused_with_both_places(
-    first: str, second: str, place: str, tmp_path: Path
-) -> None:
+def test_duplicate_entry_is_rejected_with_both_locations(first: str, second: str, place: str, tmp_path: Path) -> None:
     files = {"controlplane/70-a.yaml": first, "controlplane/71-b.yaml": second}
     (line,), _ = refused_and_warned(tmp_path, {name: text for name, text in files.items() if text})
     assert line.startswith("patches/controlplane/71-b.yaml:1 (cp1): ")
-    assert place in line and line.endswith("say it in one place: Talos appends lists [free-list-doubles]")
+    assert place in line and line.endswith("set it in one place only: Talos appends lists [free-list-doubles]")
 
 
 @pytest.mark.parametrize(
@@ -52,24 +50,25 @@ def test_an_entry_that_would_stand_twice_is_refused_with_both_places(
         "machine: {pods: [{metadata: {name: a}, spec: {containers: [{name: a, image: a, args: [-v, -v]}]}}]}\n",
     ],
 )
-def test_what_only_adds_is_clean(text: str, tmp_path: Path) -> None:
+def test_distinct_entries_are_allowed(text: str, tmp_path: Path) -> None:
     assert refused_and_warned(tmp_path, {"controlplane/70-a.yaml": text}) == ((), ())
 
 
-def test_a_plugin_that_is_deleted_first_may_be_written_whole(tmp_path: Path) -> None:
+def test_deleted_admission_plugin_can_be_redefined(tmp_path: Path) -> None:
     delete = "cluster: {apiServer: {admissionControl: {$patch: delete}}}\n"
     files = {"controlplane/70-a.yaml": delete, "controlplane/71-b.yaml": WHOLE}
     assert refused_and_warned(tmp_path, files) == ((), ())
 
 
-def test_an_equal_audit_rule_does_nothing_and_is_warned_of(tmp_path: Path) -> None:
+def test_repeated_audit_rule_warns(tmp_path: Path) -> None:
     rules = "cluster: {apiServer: {auditPolicy: {rules: [{level: None, users: [a]}, {users: [a], level: None}]}}}\n"
     refused, (line,) = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": rules})
     assert refused == ()
-    assert "entry 1 does nothing in cluster.apiServer.auditPolicy.rules, where patches/controlplane/70-a.yaml:1" in line
+    assert "entry 1 has no effect in cluster.apiServer.auditPolicy.rules, because patches/controlplane/70-a" in line
+    assert "70-a.yaml:1 already sets it" in line
 
 
-def test_an_entry_is_shown_as_it_is_but_for_secrets(tmp_path: Path) -> None:
+def test_duplicate_entry_is_shown_unless_it_is_secret(tmp_path: Path) -> None:
     (line,), _ = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": SECURITY % "users: ['{x}', '{x}']"})
     assert "(cp1): {x} appears twice in cluster" in line
     (line,), _ = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": SECURITY % "tokens: [hunter2, hunter2]"})

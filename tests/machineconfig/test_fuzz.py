@@ -1,4 +1,4 @@
-"""Whatever stands in a patch: findings or a rendering, never a traceback, never a secret in a message."""
+"""Any patch content yields a rendering or findings, never a traceback or a secret in a message."""
 
 import tempfile
 from pathlib import Path
@@ -34,15 +34,15 @@ PIECES = st.sampled_from(
 
 @settings(max_examples=400)
 @given(st.lists(PIECES, max_size=30).map("".join), st.booleans())
-def test_no_patch_ends_in_a_traceback_or_tells_a_secret(text: str, template: bool) -> None:
+def test_random_patch_never_crashes_or_leaks_a_secret(text: str, template: bool) -> None:
     with tempfile.TemporaryDirectory() as folder:
         root = write(Path(folder), {f"all/10-a.yaml{'.j2' if template else ''}": text})
         try:
             patches = {node.name: rendered(TOPOLOGY, node.name, root) for node in TOPOLOGY.nodes}
-            said = "\n".join(map(str, check_patches(TOPOLOGY, patches)))
+            output = "\n".join(map(str, check_patches(TOPOLOGY, patches)))
         except RenderingError as error:
-            said = str(error)
-    assert "hunter2" not in said
+            output = str(error)
+    assert "hunter2" not in output
 
 
 @pytest.mark.parametrize(
@@ -57,7 +57,7 @@ def test_no_patch_ends_in_a_traceback_or_tells_a_secret(text: str, template: boo
         "a: &a {{ secret('pw') }}\nb: &a {{ secret('pw') }}\nmachine: {network: {hostname: {{ secret('pw') }}}}\n",
     ],
 )
-def test_a_check_of_a_secret_patch_speaks_without_the_secret(
+def test_findings_in_a_secret_patch_hide_the_secret(
     tmp_path: Path, text: str, recwarn: pytest.WarningsRecorder
 ) -> None:
     lines = found(TOPOLOGY, write(tmp_path, {"all/10-a.yaml.j2": text}))
@@ -65,7 +65,7 @@ def test_a_check_of_a_secret_patch_speaks_without_the_secret(
     assert "hunter2" not in "\n".join([*lines, *(str(warning.message) for warning in recwarn)])
 
 
-def test_text_that_is_nested_too_deeply_is_refused_like_any_other(tmp_path: Path) -> None:
+def test_deeply_nested_yaml_is_rejected_with_a_finding(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml": "[" * 5000})
     (finding,) = check_patches(TOPOLOGY, {"cp1": rendered(TOPOLOGY, "cp1", tmp_path)})
-    assert finding.message == "is not YAML: exceeded maximum nesting depth"
+    assert finding.message == "is not valid YAML: exceeded maximum nesting depth"

@@ -1,4 +1,4 @@
-"""What a changed field does to a machine, by the Talos that it runs."""
+"""The impact of a changed field on a node, by Talos version."""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -12,7 +12,6 @@ from talos_stacks.machinery import GenerateArgs, generate_configuration, generat
 from talos_stacks.simulator.machine.configuration import check, needs_reboot
 
 SECRETS = generate_secrets("v1.12")
-NEVER = "nothing changes"
 
 
 def text(*patches: str, role: str = "controlplane") -> str:
@@ -23,7 +22,7 @@ def text(*patches: str, role: str = "controlplane") -> str:
         SECRETS,
         "v1.12",
         kubernetes_version="1.35.0",
-        patches=[each for each in patches if each],
+        patches=[patch for patch in patches if patch],
     )
     return generate_configuration(args)
 
@@ -32,8 +31,8 @@ def volume(rest: str) -> str:
     return f"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\n{rest}"
 
 
-def found(before: str, after: str, minor: int) -> list[tuple[str, Impact]]:
-    return [(each.place, each.impact) for each in effects_of(text(before), text(after), minor)]
+def effects_between(before: str, after: str, minor: int) -> list[tuple[str, Impact]]:
+    return [(effect.place, effect.impact) for effect in effects_of(text(before), text(after), minor)]
 
 
 @pytest.mark.parametrize(
@@ -92,17 +91,17 @@ def found(before: str, after: str, minor: int) -> list[tuple[str, Impact]]:
         ),
     ],
 )
-def test_what_a_change_does(before: str, after: str, place: str, older: Impact, newer: Impact) -> None:
-    assert (place, older) in found(before, after, 13)
-    assert (place, newer) in found(before, after, 14)
+def test_change_has_the_expected_impact(before: str, after: str, place: str, older: Impact, newer: Impact) -> None:
+    assert (place, older) in effects_between(before, after, 13)
+    assert (place, newer) in effects_between(before, after, 14)
 
 
 @pytest.mark.parametrize("contract", ["v1.13", "v1.14"])
-def test_a_step_of_encryption_at_rest_restarts_the_api_server_alone(contract: str) -> None:
+def test_encryption_step_only_restarts_the_api_server(contract: str) -> None:
     args = GenerateArgs("demo", "https://127.0.10.5:6443", "controlplane", SECRETS, contract, runs="v1.14.1")
     steps = [generate_configuration(replace(args, encryption=word)) for word in ("none", "reads", "writes", "reads")]
     for before, after in pairwise(steps):
-        assert {each.impact for each in effects_of(before, after, 14)} == {Impact.SERVICE}
+        assert {effect.impact for effect in effects_of(before, after, 14)} == {Impact.SERVICE}
 
 
 @pytest.mark.parametrize(
@@ -116,24 +115,24 @@ def test_a_step_of_encryption_at_rest_restarts_the_api_server_alone(contract: st
         ),
     ],
 )
-def test_another_release_in_the_installer_is_an_upgrade_where_machines_are_upgraded(contract: str, patch: str) -> None:
+def test_new_installer_version_is_an_upgrade_only_if_managed(contract: str, patch: str) -> None:
     args = GenerateArgs("demo", "https://127.0.10.5:6443", "worker", SECRETS, contract, runs="v1.14.1")
     images = ("a.example.net/metal-installer/f00:v1.14.1", "b.example.net/metal-installer/f00:v1.14.1", "a/f00:v1.14.2")
-    texts = (generate_configuration(replace(args, patches=[patch.format(each)])) for each in images)
+    texts = (generate_configuration(replace(args, patches=[patch.format(image)])) for image in images)
     old, moved, newer = map(documents, texts)
 
-    def does(new: Any, *, upgrades: bool) -> set[Impact]:
-        return {each.impact for each in effects(old, new, 14, upgrades=upgrades)}
+    def impacts_of(new: Any, *, upgrades: bool) -> set[Impact]:
+        return {effect.impact for effect in effects(old, new, 14, upgrades=upgrades)}
 
-    assert does(newer, upgrades=True) == {Impact.UPGRADE}
-    assert does(newer, upgrades=False) == does(moved, upgrades=True) == {Impact.NOTHING}
+    assert impacts_of(newer, upgrades=True) == {Impact.UPGRADE}
+    assert impacts_of(newer, upgrades=False) == impacts_of(moved, upgrades=True) == {Impact.NOTHING}
 
 
-def test_the_same_configuration_does_nothing() -> None:
+def test_identical_configs_have_no_effect() -> None:
     assert effects_of(text(), text(), 14) == ()
 
 
-def test_no_value_is_told_and_no_place_within_a_list() -> None:
+def test_effect_omits_values_and_list_indexes() -> None:
     change = "machine: {files: [{path: /var/a, op: create, permissions: 0o600, content: hunter2}]}"
     assert effects_of(text(), text(change), 14) == (Effect("machine.files", Impact.REBOOT),)
 
@@ -153,23 +152,23 @@ def test_no_value_is_told_and_no_place_within_a_list() -> None:
         "debug: true",
     ],
 )
-def test_of_an_older_talos_it_is_known_when_it_reboots_by_itself(change: str) -> None:
-    settings: list[Any] = [check(each, "v1.12.4")[0] for each in (text(), text(change))]
-    told = any(each.impact is Impact.REBOOT for each in effects_of(text(), text(change), 12))
-    assert told is bool(needs_reboot(*settings))
+def test_reboot_prediction_matches_simulated_talos_1_12(change: str) -> None:
+    settings: list[Any] = [check(config, "v1.12.4")[0] for config in (text(), text(change))]
+    predicted = any(effect.impact is Impact.REBOOT for effect in effects_of(text(), text(change), 12))
+    assert predicted is bool(needs_reboot(*settings))
 
 
-def test_a_document_that_comes_or_goes_is_told_in_one_line_with_the_most_that_it_does() -> None:
+def test_added_or_removed_document_is_one_effect() -> None:
     volume = "kind: UserVolumeConfig\nname: data\nprovisioning: {minSize: 1GB, diskSelector: {match: system_disk}}\n"
     new = f"apiVersion: v1alpha1\n{volume}"
-    assert found("", new, 13) == [("UserVolumeConfig/data is new", Impact.LIVE)]
-    assert found(new, "", 13) == [("UserVolumeConfig/data is gone", Impact.LIVE)]
+    assert effects_between("", new, 13) == [("UserVolumeConfig/data is new", Impact.LIVE)]
+    assert effects_between(new, "", 13) == [("UserVolumeConfig/data is removed", Impact.LIVE)]
     proxy = "apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {a: b}\n"
-    assert found("", proxy, 13) == [("EnvironmentConfig is new", Impact.REBOOT)]
+    assert effects_between("", proxy, 13) == [("EnvironmentConfig is new", Impact.REBOOT)]
 
 
 def impacts(before: str, after: str, minor: int) -> set[Impact]:
-    """Compare two sets of documents beside an empty v1alpha1 document."""
+    """Compare two sets of documents, adding an empty v1alpha1 document where it is missing."""
     sides = (documents(side if "version:" in side else f"version: v1alpha1\n---\n{side}") for side in (before, after))
     return {effect.impact for effect in effects(*sides, minor)}
 
@@ -200,7 +199,7 @@ def test_registry_credentials_need_a_new_containerd(template: str, minor: int, i
     ],
 )
 def test_registry_mirrors_and_tls_settings_need_no_reboot(change: str) -> None:
-    assert {impact for _, impact in found("", change, 13)} == {Impact.LIVE}
+    assert {impact for _, impact in effects_between("", change, 13)} == {Impact.LIVE}
 
 
 @pytest.mark.parametrize(
@@ -239,5 +238,5 @@ def test_kernel_module_document_needs_a_reboot_only_to_unload_or_change_a_module
     ],
 )
 def test_volume_grows_only_at_boot(kind: str, name: str, before: str, after: str, impact: Impact) -> None:
-    old, new = (document(kind, f"name: {name}\nprovisioning: {{minSize: 1MB, {each}}}") for each in (before, after))
+    old, new = (document(kind, f"name: {name}\nprovisioning: {{minSize: 1MB, {limits}}}") for limits in (before, after))
     assert impacts(old, new, 13) == {impact}

@@ -1,4 +1,4 @@
-"""Each check refuses a good stack that differs in one thing, and says that one thing only."""
+"""Each check rejects a valid stack with one mutation, and reports only that problem."""
 
 import shutil
 from dataclasses import replace
@@ -27,12 +27,12 @@ from tests.machineconfig.stacks import (
 )
 from tests.topology.stacks import clusters
 
-ELSEWHERE = {
+TESTED_ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses"),
 }
-"""Rules that warn, or need another platform or a program: the tests for them stand below and beside this file."""
-BEHIND_A_NAME = {"endpoint": "https://k8s.example.net:6443"}
+"""Checks without an entry in mutations.yaml, because they need a special setup. They have their own tests."""
+DNS_ENDPOINT = {"endpoint": "https://k8s.example.net:6443"}
 MACS = ("BC:24:11:00:00:01", "BC:24:11:00:00:02")
 STACKS: dict[str, dict[str, Any]] = {
     "plain": {},
@@ -49,16 +49,16 @@ STACKS: dict[str, dict[str, Any]] = {
     "ipv6-first-1.14": {**IPV6_FIRST, "versions": IN_DOCUMENTS},
     "one-interface": ONE_INTERFACE,
     "schedulable": {"allowSchedulingOnControlPlanes": True},
-    "behind-a-name": BEHIND_A_NAME,
+    "behind-a-name": DNS_ENDPOINT,
     "leased": {
         "platform__dhcp": True,
-        "nodes": [{**each, "mac": mac} for each, mac in zip(raw()["nodes"], MACS, strict=True)],
+        "nodes": [{**node, "mac": mac} for node, mac in zip(raw()["nodes"], MACS, strict=True)],
     },
     "two-workers": {"nodes": [*raw()["nodes"], {**raw()["nodes"][1], "name": "w2", "address": "192.168.1.123"}]},
     "mirrored": {"network__registryMirrors": {"docker.io": ["https://mirror.example.net"]}},
     "without-discovery": {"versions": IN_DOCUMENTS, "network__discovery": False},
     "without-interface": {name: value for name, value in BARE_METAL.items() if name != "network__interface"}
-    | {"network__vip": None, **BEHIND_A_NAME},
+    | {"network__vip": None, **DNS_ENDPOINT},
 }
 TAINT = {"worker/70-x.yaml": 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'}
 
@@ -68,70 +68,67 @@ def faults(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ..
 
 
 def mutations() -> list[dict[str, Any]]:
-    found: list[dict[str, Any]] = YAML(typ="safe").load(Path(__file__).with_name("mutations.yaml").read_text())
-    return found
+    entries: list[dict[str, Any]] = YAML(typ="safe").load(Path(__file__).with_name("mutations.yaml").read_text())
+    return entries
 
 
 @pytest.mark.parametrize("mutation", mutations(), ids=lambda mutation: mutation["rule"])
-def test_a_stack_that_differs_in_one_thing_is_told_so_with_that_one_line(
-    mutation: dict[str, Any], tmp_path: Path
-) -> None:
+def test_mutation_produces_exactly_its_expected_finding(mutation: dict[str, Any], tmp_path: Path) -> None:
     changes = STACKS[mutation.get("stack", "plain")]
     before = refused_and_warned(tmp_path, {}, **changes)[1]
     refused, warned = refused_and_warned(tmp_path, mutation["files"], **changes)
-    told = warned if mutation.get("warns") else refused
-    assert tuple(line for line in told if line not in before) == (mutation["line"],)
+    reported = warned if mutation.get("warns") else refused
+    assert tuple(line for line in reported if line not in before) == (mutation["line"],)
     assert not mutation.get("warns") or not refused
     assert mutation["line"].endswith(f" [{mutation['rule']}]")
 
 
-def test_a_port_that_nothing_listens_at_is_told_at_the_endpoint(tmp_path: Path) -> None:
+def test_wrong_endpoint_port_is_reported_at_the_endpoint(tmp_path: Path) -> None:
     (line,) = faults(tmp_path, {}, endpoint="https://192.168.1.120:8443")
-    assert line.startswith("endpoint: the API server listens at port 6443, and clients look for it at https://192.168")
+    assert line.startswith("endpoint: the API server listens on port 6443, but clients connect to https://192.168")
 
 
-def test_an_extension_that_waits_for_its_configuration_is_warned_of_where_it_has_none(tmp_path: Path) -> None:
-    def told(files: dict[str, str]) -> list[str]:
+def test_extension_without_service_config_warns(tmp_path: Path) -> None:
+    def lldpd_findings(files: dict[str, str]) -> list[str]:
         refused, warned = refused_and_warned(tmp_path, files, images__default__extensions=["siderolabs/lldpd"])
         return [line for line in (*refused, *warned) if "lldpd" in line]
 
-    (line,) = told({})
-    assert "siderolabs/lldpd of the image default waits for a configuration, and the boot does not end" in line
+    (line,) = lldpd_findings({})
+    assert "siderolabs/lldpd in image default has no configuration, so the node will not finish booting" in line
     assert "add a patch with an ExtensionServiceConfig named lldpd" in line
     document = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: lldpd\nenvironment: [A=b]\n"
-    assert told({"all/70-x.yaml": document}) == []
+    assert lldpd_findings({"all/70-x.yaml": document}) == []
 
 
-def test_there_is_a_mutation_for_every_check() -> None:
-    assert {mutation["rule"] for mutation in mutations()} | ELSEWHERE == set(CHECKS)
-    assert all(CHECKS.values()), "each says what must be so"
+def test_every_check_has_a_mutation_and_a_summary() -> None:
+    assert {mutation["rule"] for mutation in mutations()} | TESTED_ELSEWHERE == set(CHECKS)
+    for check, summary in CHECKS.items():
+        assert summary.endswith(".") and ". " not in summary, f"{check} needs a one-sentence summary"
 
 
 @pytest.mark.parametrize("name", STACKS)
-def test_a_good_stack_has_no_finding(name: str, tmp_path: Path) -> None:
+def test_valid_stack_has_no_errors(name: str, tmp_path: Path) -> None:
     assert faults(tmp_path, {}, **STACKS[name]) == ()
 
 
 @pytest.mark.parametrize("file", clusters(), ids=lambda file: file.name)
-def test_no_stack_of_the_repo_has_a_finding_in_patches_or_configurations(file: Path) -> None:
+def test_example_stacks_pass_all_checks(file: Path) -> None:
     config = YAML(typ="safe", pure=True).load(file.read_text(encoding="utf-8"))["config"]
     make_plan(config["talos-stacks:cluster"], patches=PATCHES)
 
 
-def test_a_configuration_beyond_the_platforms_limit_is_refused_with_its_largest_keys(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_oversized_user_data_is_rejected_with_largest_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(PLATFORMS, "proxmox", replace(PLATFORMS["proxmox"], user_data=65_535))
     fits = "cluster:\n  inlineManifests:\n    - {name: big, contents: '#" + "x" * 19_999 + "'}\n"
     assert faults(tmp_path, {"controlplane/70-big.yaml": fits}) == ()
     (line,) = faults(tmp_path, {"controlplane/70-big.yaml": fits.replace("x", "x" * 3, 20_000)})
-    assert line.startswith("patches/controlplane/70-big.yaml:3 (cp1): has 9")
-    assert "bytes as base64, and proxmox takes 65535; the largest: cluster.inlineManifests (60003 bytes)" in line
+    assert line.startswith("patches/controlplane/70-big.yaml:3 (cp1): the config is 9")
+    assert "in base64, over the proxmox limit of 65535; largest keys: cluster.inlineManifests (60003 bytes)" in line
     assert line.endswith("[size]")
 
 
 CIDR = {"node/w1/70-x.yaml": "machine: {network: {interfaces: [{interface: eth1, cidr: 10.9.0.1/24}]}}\n"}
-WARNING = "patches/node/w1/70-x.yaml:1 (w1): machine.network eth1: cidr is deprecated: use addresses; correct the patch"
+WARNING = "patches/node/w1/70-x.yaml:1 (w1): machine.network eth1: cidr is deprecated: use addresses; fix the patch"
 
 
 def warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
@@ -140,12 +137,12 @@ def warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ..
     return lines
 
 
-def test_what_talos_warns_of_is_a_warning(tmp_path: Path) -> None:
+def test_talos_warning_is_reported_as_a_warning(tmp_path: Path) -> None:
     (line,) = warned(tmp_path, CIDR)
     assert line.startswith(WARNING) and line.endswith("[talos-warns]")
 
 
-def test_a_warning_is_said_beside_what_is_wrong(tmp_path: Path) -> None:
+def test_warnings_are_reported_along_with_errors(tmp_path: Path) -> None:
     root = tmp_path / "patches"
     shutil.copytree(PATCHES, root)
     with pytest.raises(PlanError) as caught:
@@ -154,29 +151,29 @@ def test_a_warning_is_said_beside_what_is_wrong(tmp_path: Path) -> None:
     assert caught.value.plan and caught.value.plan.warnings[0].startswith(WARNING)
 
 
-def test_a_warning_can_be_waived(tmp_path: Path) -> None:
+def test_warning_can_be_waived(tmp_path: Path) -> None:
     waiver = {"check": "talos-warns", "node": "w1", "reason": "older machines read it too"}
     assert warned(tmp_path, CIDR, waivers=[waiver]) == ()
 
 
-FINE = {
-    "a name server on every machine": "interface: dummy0, addresses: [169.254.2.53/32]",
+COMMON_NETWORKS = {
+    "a DNS server on every node": "interface: dummy0, addresses: [169.254.2.53/32]",
     "a VPN that gives its clients one address": "interface: wg0, addresses: [10.2.0.2/32], wireguard: {privateKey: "
     f"{'A' * 43}=}}",
-    "a router that tells its network": (
+    "an IPv6 prefix from router advertisements": (
         "interface: eth1, addresses: ['2001:db8::9/128'], routes: [{network: '::/0', gateway: '2001:db8::1'}]"
     ),
     "VLANs and routes that a patch has emptied": "interface: eth1, addresses: [10.3.0.5/24], vlans: [], routes: []",
 }
 
 
-@pytest.mark.parametrize("interface", FINE.values(), ids=FINE)
-def test_a_network_that_people_have_is_fine(interface: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("interface", COMMON_NETWORKS.values(), ids=COMMON_NETWORKS)
+def test_common_network_setups_pass(interface: str, tmp_path: Path) -> None:
     text = f"machine: {{network: {{interfaces: [{{{interface}}}]}}}}\n"
     assert faults(tmp_path, {"all/70-x.yaml" if "/32" in text else "worker/70-x.yaml": text}) == ()
 
 
-CLEAR = [
+PLAINTEXT = [
     "machine: {registries: {config: {r.example.net: {auth: {username: talos, password: hunter2}}}}}\n",
     "machine: {registries: {config: {r.example.net: {auth: {identityToken: hunter2}}}}}\n",
     "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: r.example.net\nusername: a\npassword: hunter2\n",
@@ -189,7 +186,7 @@ CLEAR = [
     "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_AUTHKEY=hunter2]\n",
     "apiVersion: v1alpha1\nkind: TrustedRootsConfig\nname: a\ncertificates: '-----BEGIN RSA PRIVATE KEY-----hunter2'\n",
 ]
-OF_MANIFESTS = [
+PLAINTEXT_IN_MANIFESTS = [
     "{inlineManifests: [{name: a, contents: '{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {b: hunter2}}'}]"
     "}",
     "{extraManifests: ['https://talos:hunter2@example.net/a.yaml']}",
@@ -197,87 +194,87 @@ OF_MANIFESTS = [
 ]
 
 
-@pytest.mark.parametrize("text", CLEAR)
-def test_a_secret_in_clear_is_a_warning_without_its_value(text: str, tmp_path: Path) -> None:
-    lines = warned_or_refused(tmp_path, {"worker/70-x.yaml": text})
-    (line,) = (line for line in lines if "in clear" in line)
-    assert " has a secret in clear text; ask for it with {{ secret(" in line
+@pytest.mark.parametrize("text", PLAINTEXT)
+def test_plaintext_secret_warns_without_its_value(text: str, tmp_path: Path) -> None:
+    lines = warnings_ignoring_errors(tmp_path, {"worker/70-x.yaml": text})
+    (line,) = (line for line in lines if "plaintext secret" in line)
+    assert " contains a plaintext secret; this file is under version control, so use {{ secret(" in line
     assert line.endswith("[secret-in-clear]") and "hunter2" not in line
 
 
-@pytest.mark.parametrize("text", OF_MANIFESTS)
-def test_a_secret_in_what_kubernetes_gets_is_a_warning(text: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("text", PLAINTEXT_IN_MANIFESTS)
+def test_plaintext_secret_in_a_manifest_warns(text: str, tmp_path: Path) -> None:
     (line,) = warned(tmp_path, {"controlplane/70-x.yaml": f"cluster: {text}\n"})
-    assert " has a secret in clear text; " in line and "hunter2" not in line
+    assert " contains a plaintext secret; " in line and "hunter2" not in line
 
 
 @pytest.mark.parametrize(
     "text",
     [
-        CLEAR[0].replace("hunter2", "{{ secret('pw') }}"),
-        *(text.replace("hunter2", "{{ secret('pw') }}") for text in CLEAR[4:]),
-        *(f"cluster: {text}\n".replace("hunter2", "{{ secret('pw') }}") for text in OF_MANIFESTS),
+        PLAINTEXT[0].replace("hunter2", "{{ secret('pw') }}"),
+        *(text.replace("hunter2", "{{ secret('pw') }}") for text in PLAINTEXT[4:]),
+        *(f"cluster: {text}\n".replace("hunter2", "{{ secret('pw') }}") for text in PLAINTEXT_IN_MANIFESTS),
         "machine: {env: {TOKEN_FILE: /var/a, TOKEN: /var/a, TOKEN_TTL: '3600', GIT: 'ssh://git@example.net/a'}}\n",
         "cluster: {inlineManifests: [{name: a, contents: '{apiVersion: v1, kind: Secret, metadata: {name: a}}'}]}\n",
-        CLEAR[0].replace("password: hunter2", "password: ''"),
+        PLAINTEXT[0].replace("password: hunter2", "password: ''"),
         "cluster: {extraManifests: ['https://example.net/password'], apiServer: {extraArgs: {password: hunter2}}}\n",
         "machine: {sysctls: {net.ipv4.tcp_fastopen_key: 'a'}, nodeAnnotations: {a: password}}\n",
     ],
 )
-def test_a_secret_that_is_asked_for_is_not_in_clear(text: str, tmp_path: Path) -> None:
-    lines = warned_or_refused(tmp_path, {"controlplane/70-x.yaml.j2": text})
-    assert not [line for line in lines if "in clear" in line]
+def test_secret_references_and_harmless_values_do_not_warn(text: str, tmp_path: Path) -> None:
+    lines = warnings_ignoring_errors(tmp_path, {"controlplane/70-x.yaml.j2": text})
+    assert not [line for line in lines if line.endswith("[secret-in-clear]")]
 
 
-def test_one_secret_in_clear_beside_one_that_is_asked_for_is_a_warning(tmp_path: Path) -> None:
-    text = CLEAR[0].replace("talos", "{{ secret('user') }}")
-    lines = warned_or_refused(tmp_path, {"worker/70-x.yaml.j2": text})
-    (line,) = (line for line in lines if "in clear" in line)
+def test_plaintext_secret_next_to_a_reference_warns(tmp_path: Path) -> None:
+    text = PLAINTEXT[0].replace("talos", "{{ secret('user') }}")
+    lines = warnings_ignoring_errors(tmp_path, {"worker/70-x.yaml.j2": text})
+    (line,) = (line for line in lines if "plaintext secret" in line)
     assert (
-        '(w1): machine.registries.config["r.example.net"].auth.password has a secret in clear text' in line
+        '(w1): machine.registries.config["r.example.net"].auth.password contains a plaintext secret' in line
         and "hunter2" not in line
     )
 
 
-def test_a_secret_in_clear_can_be_waived(tmp_path: Path) -> None:
+def test_plaintext_secret_can_be_waived(tmp_path: Path) -> None:
     waiver = {"check": "secret-in-clear", "reason": "everybody knows it"}
-    assert warned(tmp_path, {"worker/70-x.yaml": CLEAR[0]}, waivers=[waiver]) == ()
+    assert warned(tmp_path, {"worker/70-x.yaml": PLAINTEXT[0]}, waivers=[waiver]) == ()
 
 
-def warned_or_refused(folder: Path, files: dict[str, str]) -> tuple[str, ...]:
+def warnings_ignoring_errors(folder: Path, files: dict[str, str]) -> tuple[str, ...]:
     return refused_and_warned(folder, files)[1]
 
 
-def test_a_finding_is_waived_by_check_with_a_reason(tmp_path: Path) -> None:
+def test_waiver_suppresses_a_finding(tmp_path: Path) -> None:
     waiver = {"check": "worker-taint", "reason": "the cloud controller takes it away"}
     assert faults(tmp_path, TAINT, waivers=[waiver]) == ()
     assert faults(tmp_path, TAINT, waivers=[waiver | {"node": "w1"}]) == ()
 
 
-def test_a_waiver_of_another_node_waives_nothing_and_says_so(tmp_path: Path) -> None:
+def test_waiver_for_another_node_is_reported_as_unused(tmp_path: Path) -> None:
     waiver = {"check": "worker-taint", "node": "cp1", "reason": "x"}
     first, second = faults(tmp_path, TAINT, waivers=[waiver])
-    assert first == "waivers[0].check: worker-taint waives no finding of cp1; take the waiver out"
+    assert first == "waivers[0].check: worker-taint matches no finding for cp1; remove the waiver"
     assert second.endswith("[worker-taint]")
 
 
-def test_a_waiver_that_is_not_needed_is_a_fault(tmp_path: Path) -> None:
+def test_unused_waiver_is_an_error(tmp_path: Path) -> None:
     (line,) = faults(tmp_path, {}, waivers=[{"check": "list-doubles", "reason": "x"}])
-    assert line == "waivers[0].check: list-doubles waives no finding; take the waiver out"
+    assert line == "waivers[0].check: list-doubles matches no finding; remove the waiver"
 
 
-def test_a_waiver_of_no_check_is_a_fault_with_the_near_one(tmp_path: Path) -> None:
+def test_waiver_for_unknown_check_suggests_an_id(tmp_path: Path) -> None:
     (line,) = faults(tmp_path, {}, waivers=[{"check": "list-double", "reason": "x"}])
-    assert line == "waivers[0].check: list-double is not the id of a check; write list-doubles"
+    assert line == 'waivers[0].check: list-double is not a known check id; did you mean "list-doubles"?'
 
 
-def test_faults_of_templates_cannot_be_waived(tmp_path: Path) -> None:
+def test_template_errors_cannot_be_waived(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml.j2": "machine: {env: {A: '{{ node.nothing }}'}}\n"}
     (line,) = faults(tmp_path, files, waivers=[{"check": "list-doubles", "reason": "x"}])
     assert line.startswith("patches/worker/70-x.yaml.j2:1 (w1): node has no nothing")
 
 
-def test_what_is_wrong_with_patches_and_with_configurations_is_said_at_once(tmp_path: Path) -> None:
+def test_patch_and_final_config_errors_are_reported_together(tmp_path: Path) -> None:
     files = {
         "worker/70-x.yaml": "cluster:\n  apiServer: {certSANs: [a.example.net]}\n",
         "controlplane/70-y.yaml": "cluster:\n  network:\n    cni: {name: none, urls: [https://example.net/a.yaml]}\n",
@@ -287,15 +284,15 @@ def test_what_is_wrong_with_patches_and_with_configurations_is_said_at_once(tmp_
     assert rules == ["control-plane-only]", "talos-refuses]", "etcd-subnets]"]
 
 
-def test_a_fault_in_the_rendering_of_one_node_hides_nothing_of_the_others(tmp_path: Path) -> None:
+def test_render_error_on_one_node_hides_no_other_errors(tmp_path: Path) -> None:
     files = {
         "node/cp1/70-x.yaml.j2": "machine: {env: {A: '{{ node.nothing }}'}}\n",
         "node/w1/70-x.yaml": 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n',
         "all/notes.txt": "",
         "workers/70-x.yaml": "",
     }
-    said = faults(tmp_path, files)
-    assert [line.partition(" ")[0] for line in said] == [
+    errors = faults(tmp_path, files)
+    assert [line.partition(" ")[0] for line in errors] == [
         "patches/workers:",
         "patches/all/notes.txt:",
         "patches/node/cp1/70-x.yaml.j2:1",
@@ -303,24 +300,24 @@ def test_a_fault_in_the_rendering_of_one_node_hides_nothing_of_the_others(tmp_pa
     ]
 
 
-def test_a_file_that_lies_about_hides_nothing(tmp_path: Path) -> None:
+def test_stray_file_hides_no_other_errors(tmp_path: Path) -> None:
     first, second = faults(tmp_path, {**TAINT, "all/notes.txt": ""})
     assert "notes.txt is not the name of a patch" in first and second.endswith("[worker-taint]")
 
 
 @pytest.mark.parametrize("value", ['{{ secret("pw") }}', "{{ secret('pw') }}", "{% for a in b %}"])
-def test_a_template_in_a_plain_file_is_said_first_whatever_yaml_makes_of_it(value: str, tmp_path: Path) -> None:
+def test_template_in_plain_file_is_reported_first(value: str, tmp_path: Path) -> None:
     text = f"machine:\n  sysctls:\n    kernel.x: {value}\n"
     first = faults(tmp_path, {"all/70-x.yaml": text})[0]
-    assert first.startswith("patches/all/70-x.yaml:3 (cp1, w1): is written as a template")
+    assert first.startswith("patches/all/70-x.yaml:3 (cp1, w1): contains template syntax")
 
 
-def test_a_text_in_braces_of_another_language_is_no_template(tmp_path: Path) -> None:
+def test_other_template_languages_are_not_mistaken_for_jinja(tmp_path: Path) -> None:
     text = "machine: {env: {A: '{{ .Values.node.name }} {{ nodename }} {{ secrets }}'}}\n"
     assert faults(tmp_path, {"all/70-x.yaml": text}) == ()
 
 
-def test_a_secret_of_any_kind_makes_no_finding_while_nobody_knows_it(tmp_path: Path) -> None:
+def test_unresolved_secret_of_any_type_causes_no_finding(tmp_path: Path) -> None:
     files = {
         "worker/70-x.yaml.j2": (
             "machine:\n"
@@ -337,7 +334,7 @@ def test_a_secret_of_any_kind_makes_no_finding_while_nobody_knows_it(tmp_path: P
     assert faults(tmp_path, files) == ()
 
 
-def test_a_patch_may_repeat_what_the_topology_says_in_another_spelling(tmp_path: Path) -> None:
+def test_patch_may_repeat_a_managed_value_in_another_spelling(tmp_path: Path) -> None:
     files = {
         "node/cp1/70-x.yaml": (
             "machine: {type: controlplane}\n"
@@ -351,35 +348,33 @@ def test_a_patch_may_repeat_what_the_topology_says_in_another_spelling(tmp_path:
     assert faults(tmp_path, files) == ()
 
 
-def test_what_is_overridden_in_a_wide_level_and_set_right_in_a_narrower_one_is_no_finding(tmp_path: Path) -> None:
+def test_override_corrected_by_a_later_patch_is_allowed(tmp_path: Path) -> None:
     files = {"all/29-x.yaml": "cluster: {network: {dnsDomain: example.net}}\n"}
     assert faults(tmp_path, files) == ()
 
 
-def test_a_waived_override_lets_talos_itself_speak(tmp_path: Path) -> None:
+def test_waived_override_is_still_validated_by_talos(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml": "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.20.0'}}\n"}
     waiver = {"check": "topology-owned", "reason": "x"}
     (line,) = faults(tmp_path, files, waivers=[waiver])
     assert "machine.kubelet.image: Talos 1.13 runs Kubernetes 1.31 to 1.36, not 1.20;" in line
 
 
-def test_a_password_in_an_overriding_url_is_not_shown(tmp_path: Path) -> None:
+def test_password_in_an_overriding_url_is_hidden(tmp_path: Path) -> None:
     proxy = {"http": "http://proxy.example.net:3128"}
     files = {"worker/70-x.yaml": "machine: {env: {http_proxy: 'http://user:hunter2@p.example.net:3128'}}\n"}
     (line,) = faults(tmp_path, files, network__proxy=proxy)
-    assert "machine.env.http_proxy is another value; the topology says http://proxy.example.net:3128;" in line
+    assert "http_proxy is a different value, but the stack file specifies http://proxy.example.net:3128;" in line
     assert "hunter2" not in line
 
 
 @pytest.mark.parametrize("value", ["hunter2", "{a: hunter2}", "[hunter2]", "{$patch: delete}"])
 @pytest.mark.parametrize("place", SECRETS, ids=".".join)
-def test_a_machine_secret_in_a_patch_is_refused_without_its_value(
-    place: tuple[str, ...], value: str, tmp_path: Path
-) -> None:
+def test_machine_secret_is_rejected_without_its_value(place: tuple[str, ...], value: str, tmp_path: Path) -> None:
     text = "".join(f"{'  ' * depth}{key}:\n" for depth, key in enumerate(place)).rstrip() + f" {value}\n"
-    said = "\n".join(faults(tmp_path, {"controlplane/70-x.yaml": text}))
-    assert f"{'.'.join(place)} is a machine secret" in said
-    assert "hunter2" not in said
+    errors = "\n".join(faults(tmp_path, {"controlplane/70-x.yaml": text}))
+    assert f"{'.'.join(place)} is a machine secret" in errors
+    assert "hunter2" not in errors
 
 
 @pytest.mark.parametrize(
@@ -391,19 +386,19 @@ def test_a_machine_secret_in_a_patch_is_refused_without_its_value(
         "{op: move, from: /cluster/secret, path: /cluster/x}",
     ],
 )
-def test_a_machine_secret_in_an_operation_is_refused_without_its_value(operation: str, tmp_path: Path) -> None:
-    said = "\n".join(faults(tmp_path, {"all/70-x.yaml": f"- {operation}\n"}, versions=OLD))
-    assert "patches/all/70-x.yaml:1 (cp1, w1): cluster.secret is a machine secret" in said
-    assert "hunter2" not in said
+def test_machine_secret_in_json_patch_is_rejected_without_its_value(operation: str, tmp_path: Path) -> None:
+    errors = "\n".join(faults(tmp_path, {"all/70-x.yaml": f"- {operation}\n"}, versions=OLD))
+    assert "patches/all/70-x.yaml:1 (cp1, w1): cluster.secret is a machine secret" in errors
+    assert "hunter2" not in errors
 
 
-def test_an_operation_elsewhere_is_no_machine_secret(tmp_path: Path) -> None:
+def test_unrelated_json_patch_is_not_a_machine_secret(tmp_path: Path) -> None:
     text = (
         "- {op: add, path: /machine/sysctls, value: {token: a}}\n- {op: test, path: /cluster/clusterName, value: x}\n"
     )
     assert "machine secret" not in "\n".join(faults(tmp_path, {"all/70-x.yaml": text}, versions=OLD))
 
 
-def test_more_authorities_may_be_accepted_in_a_patch(tmp_path: Path) -> None:
+def test_patch_may_add_accepted_cas(tmp_path: Path) -> None:
     text = "machine: {acceptedCAs: [{crt: aHVudGVyMg==}]}\ncluster: {acceptedCAs: [{crt: aHVudGVyMg==}]}\n"
     assert faults(tmp_path, {"all/70-x.yaml": text}) == ()

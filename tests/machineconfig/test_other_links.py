@@ -1,4 +1,4 @@
-"""More links of a machine: what the stack file says of them, in the words of each contract, and for Talos itself."""
+"""A node's additional links, as rendered for each contract and as validated by Talos's own library."""
 
 from pathlib import Path
 from typing import Any
@@ -58,40 +58,44 @@ AS_DOCUMENTS: list[tuple[str, str, dict[str, Any]]] = [
 
 
 def with_links(**changes: Any) -> dict[str, Any]:
-    """Changes for a stack whose last node has them all."""
+    """Return the changes for a stack whose last node has all of ``LINKS``."""
     *others, last = raw(**BARE_METAL)["nodes"]
     return {**BARE_METAL, "network__interface": "eno1", "nodes": [*others, {**last, "otherLinks": LINKS}], **changes}
 
 
-def said(changes: dict[str, Any]) -> list[dict[str, Any]]:
-    """The documents that the patch for them renders to."""
+def link_documents(changes: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the documents that the additional links patch renders."""
     topology = stack(**changes)
-    (patch,) = (each for each in rendered(topology, topology.nodes[-1].name) if "23-other" in str(each.file))
-    return [each for each in yaml.safe_load_all(patch.text) if each]
+    (patch,) = (
+        candidate for candidate in rendered(topology, topology.nodes[-1].name) if "23-other" in str(candidate.file)
+    )
+    return [document for document in yaml.safe_load_all(patch.text) if document]
 
 
-def test_up_to_contract_1_13_they_are_interfaces() -> None:
-    assert said(with_links()) == [{"machine": {"network": {"interfaces": AS_FIELDS}}}]
+def test_links_render_as_interfaces_up_to_contract_1_13() -> None:
+    assert link_documents(with_links()) == [{"machine": {"network": {"interfaces": AS_FIELDS}}}]
 
 
-def test_later_each_is_a_document() -> None:
-    found = said(with_links(versions=IN_DOCUMENTS))
-    assert [(each["kind"], each["name"]) for each in found] == [(kind, name) for kind, name, _ in AS_DOCUMENTS]
-    for each, (*_, wanted) in zip(found, AS_DOCUMENTS, strict=True):
-        assert wanted.items() <= each.items()
+def test_links_render_as_documents_from_contract_1_14() -> None:
+    documents = link_documents(with_links(versions=IN_DOCUMENTS))
+    assert [(document["kind"], document["name"]) for document in documents] == [
+        (kind, name) for kind, name, _ in AS_DOCUMENTS
+    ]
+    for document, (*_, expected) in zip(documents, AS_DOCUMENTS, strict=True):
+        assert expected.items() <= document.items()
 
 
-def test_the_vlan_of_a_port_with_a_long_name_has_a_name_that_the_kernel_takes() -> None:
+def test_vlan_on_a_long_port_name_is_shortened() -> None:
     link = {"name": "enp65s0f0np0", "vlan": {"id": 110}}
     changes = {**BARE_METAL, "platform": {"kind": "bare-metal", "link": link}, "versions": IN_DOCUMENTS}
     topology = stack(**{**changes, "network__interface": None})
     text = "\n---\n".join(patch.text for patch in rendered(topology, topology.nodes[0].name))
-    found = {each["kind"]: each for each in yaml.safe_load_all(text) if each and "kind" in each}
-    assert found["VLANConfig"]["name"] == found["Layer2VIPConfig"]["link"] == "enp6a64b45.110"
+    documents = {document["kind"]: document for document in yaml.safe_load_all(text) if document and "kind" in document}
+    assert documents["VLANConfig"]["name"] == documents["Layer2VIPConfig"]["link"] == "enp6a64b45.110"
 
 
 @pytest.mark.parametrize(("library", "versions"), [("1.13.9", raw()["versions"]), ("1.14.1", IN_DOCUMENTS)])
-def test_nobody_has_a_word_to_say_against_them(library: str, versions: Any, tmp_path: Path) -> None:
+def test_talos_library_accepts_additional_links(library: str, versions: Any, tmp_path: Path) -> None:
     changes = with_links(versions=versions)
     before = refused_and_warned(tmp_path / "without", {}, **{**changes, "nodes": raw(**BARE_METAL)["nodes"]})
     assert refused_and_warned(tmp_path / "with", {}, **changes) == before == ((), before[1])

@@ -1,4 +1,4 @@
-"""A secret is exactly what it is wherever a template writes it, and a template can do nothing else with it."""
+"""A secret is substituted exactly wherever a template outputs it, and a template cannot inspect it."""
 
 import json
 import re
@@ -36,9 +36,9 @@ NASTY = [
 
 
 def templates(value: str) -> list[tuple[str, str]]:
-    """Texts with a placeholder, and what must stand in them in the end."""
+    """Return texts with a placeholder, each with the value that it must have after substitution."""
     inner = re.sub(
-        "[\x7f-\x9f\u2028\u2029\ufeff]", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(value, ensure_ascii=False)
+        "[\x7f-\x9f\u2028\u2029\ufeff]", lambda match: f"\\u{ord(match[0]):04x}", json.dumps(value, ensure_ascii=False)
     )
     return [
         (f"a: {P}", value),
@@ -59,11 +59,11 @@ def templates(value: str) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize("value", NASTY)
-def test_a_value_is_put_in_exactly_wherever_it_stands_and_no_line_moves(value: str) -> None:
+def test_substitution_is_exact_and_keeps_line_numbers(value: str) -> None:
     for text, expected in templates(value):
-        made = put_in(text, {"a": value})
-        assert load(made)[0]["a"] == expected, (text, made)
-        assert made.count("\n") == text.count("\n")
+        substituted = put_in(text, {"a": value})
+        assert load(substituted)[0]["a"] == expected, (text, substituted)
+        assert substituted.count("\n") == text.count("\n")
     if len(value) < 500 and value:
         assert load(put_in(f'["x", {{ {P}: 1 }}]', {"a": value})) == [["x", {value: 1}]]
         assert load(put_in(f"- {P}\n- {P}: {P}", {"a": value})) == [[value, {value: value}]]
@@ -73,7 +73,7 @@ def test_a_value_is_put_in_exactly_wherever_it_stands_and_no_line_moves(value: s
 @pytest.mark.parametrize(
     "template", ['{{ secret("a") }}', '"{{ secret("a") }}"', '{{ secret("a") | flow }}', '{{ secret("a") | tojson }}']
 )
-def test_a_machine_gets_the_value_as_it_is(template: str, value: str, tmp_path: Path) -> None:
+def test_secret_reaches_the_final_config_unchanged(template: str, value: str, tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"machine:\n  sysctls:\n    before: x\n    a: {template}\n"})
     topology = stack()
     patches = [filled(patch, {"a": value}) for patch in rendered(topology, "w1", tmp_path)]
@@ -97,7 +97,7 @@ MANIFEST = """cluster:
 
 
 @pytest.mark.parametrize("value", NASTY)
-def test_a_manifest_in_a_configuration_has_the_value_as_it_is(value: str, tmp_path: Path) -> None:
+def test_secret_reaches_an_inline_manifest_unchanged(value: str, tmp_path: Path) -> None:
     write(tmp_path, {"controlplane/70-a.yaml.j2": MANIFEST})
     topology = stack()
     patches = [filled(patch, {"a": value}) for patch in rendered(topology, "cp1", tmp_path)]
@@ -108,13 +108,13 @@ def test_a_manifest_in_a_configuration_has_the_value_as_it_is(value: str, tmp_pa
     assert manifest["contents"].endswith(" # a comment\n# the end\n")
 
 
-def test_a_number_or_a_flag_in_a_field_for_one_is_put_in_as_one() -> None:
+def test_number_or_boolean_field_is_substituted_unquoted() -> None:
     text = f"machine: {{network: {{interfaces: [{{interface: eth9, mtu: {P}, dhcp: {P}}}]}}, env: {{A: {P}}}}}\n"
     assert put_in(text, {"a": "9000"}) == text.replace(f"A: {P}", 'A: "9000"').replace(P, "9000")
     assert put_in(text, {"a": "9000, x: y"}) == text.replace(P, '"9000, x: y"')
 
 
-def test_a_name_that_is_not_there_stays_as_it_is() -> None:
+def test_placeholder_without_a_value_is_kept() -> None:
     assert put_in(f"a: {placeholder('other')}\n", {"a": "x"}) == f'a: "{placeholder("other")}"\n'
 
 
@@ -131,20 +131,20 @@ def test_a_name_that_is_not_there_stays_as_it_is() -> None:
         "[{'a': s}] | map(attribute='a') | map('upper') | list", "[{'a': s}] | sort(attribute='a')",
     ],
 )  # fmt: skip
-def test_the_value_of_a_secret_cannot_be_looked_into_or_changed(tmp_path: Path, expression: str) -> None:
+def test_secret_cannot_be_inspected_or_modified(tmp_path: Path, expression: str) -> None:
     template = f'a: 1\nb: {{% set s = secret("pw") %}}{{{{ {expression} }}}}\n'
     write(tmp_path, {"all/10-a.yaml.j2": template})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert finding.place.line == 2
-    assert "looks into the value of a secret or changes it" in finding.message, finding.message
-    assert finding.cure.startswith("write it as it is")
+    assert "inspects or modifies the value of a secret" in finding.message, finding.message
+    assert finding.cure.startswith("store it in the form that you need, and output it unchanged")
     assert placeholder("pw") not in str(finding)
 
 
-def test_a_loop_over_a_secret_is_refused(tmp_path: Path) -> None:
+def test_looping_over_a_secret_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": 'a: 1\n{% for c in secret("pw") %}\n{{ c }}\n{% endfor %}\n'})
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert finding.place.line == 2 and "looks into the value of a secret" in finding.message
+    assert finding.place.line == 2 and "inspects or modifies the value of a secret" in finding.message
 
 
 @pytest.mark.parametrize(
@@ -161,13 +161,13 @@ def test_a_loop_over_a_secret_is_refused(tmp_path: Path) -> None:
         ("{{ {'k': s} | flow | flow }}", '{"k": "p\\"w"}'),
     ],
 )
-def test_a_secret_can_be_written_beside_other_text(tmp_path: Path, expression: str, value: str) -> None:
+def test_secret_can_be_joined_with_other_text(tmp_path: Path, expression: str, value: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f'a: {{% set s = secret("pw") %}}{expression}\n'})
     (patch,) = rendered(stack(), "cp1", tmp_path)
     assert load(filled(patch, {"pw": 'p"w'}).text) == [{"a": value}]
 
 
-def test_what_is_shown_of_a_placeholder_is_its_mark() -> None:
+def test_placeholder_is_shown_as_a_marker() -> None:
     assert shown(f"x {P} {J} y") == 'x <secret a> "<secret a>" y'
     assert is_mark("<secret a-b_c>") and not is_mark("<secret a> b")
     finding = Finding(Place("patches/all/10-a.yaml.j2", 1, (P, 1), P), P, P, value=P)
@@ -177,38 +177,36 @@ def test_what_is_shown_of_a_placeholder_is_its_mark() -> None:
 
 
 @pytest.mark.parametrize("name", ["a", "ab", "abc", "registryPassword", "x" * 60])
-def test_a_placeholder_is_valid_base64_and_a_plain_word(name: str) -> None:
-    made = placeholder(name)
-    assert len(made) % 4 == 0 and made.isalnum() and shown(made) == f"<secret {name}>"
+def test_placeholder_is_alphanumeric_and_valid_base64(name: str) -> None:
+    text = placeholder(name)
+    assert len(text) % 4 == 0 and text.isalnum() and shown(text) == f"<secret {name}>"
 
 
 KIND = 'apiVersion: v1alpha1\nkind: UserVolumConfig\nname: {{ secret("a") }}\n'
 FINDINGS = [
-    (KIND, "Talos knows no document of kind UserVolumConfig; write UserVolumeConfig"),
-    ('apiVersion: v1alpha1\nkind: {{ secret("a") }}\n', "Talos knows no document of kind <secret a>; "),
+    (KIND, 'unknown document kind UserVolumConfig; did you mean "UserVolumeConfig"?'),
+    ('apiVersion: v1alpha1\nkind: {{ secret("a") }}\n', "unknown document kind <secret a>; "),
     (
         'machine:\n  env: {A: {{ secret("a") }}}\n  sysctl: {}\n',
-        ":3 (cp1): machine.sysctl is not a key that Talos knows; write sysctls",
+        ':3 (cp1): machine.sysctl is not a key that Talos knows; did you mean "sysctls"?',
     ),
     ('machine:\n  env: {A: {{ secret("a") }}}\n  {{ secret("a") }}: {}\n', "<secret a>"),
     ('machine:\n  env: {A: {{ secret("a") }}}\n  time: {bootTimeout: soon}\n', "not soon"),
-    ('machine:\n  env: {A: {{ secret("a") }}, A: 1}\n', "machine.env.A is set a second time"),
-    ('machine:\n  env: {A: {{ secret("a") }}}\n  a: [\n', "is not YAML: "),
-    ('machine:\n  env: {A: {{ secret("a") }}}\n  network: {hostname: other}\n', "machine.network.hostname is refused"),
+    ('machine:\n  env: {A: {{ secret("a") }}, A: 1}\n', "duplicate key machine.env.A"),
+    ('machine:\n  env: {A: {{ secret("a") }}}\n  a: [\n', "is not valid YAML: "),
+    ('machine:\n  env: {A: {{ secret("a") }}}\n  network: {hostname: other}\n', "network.hostname is not allowed"),
 ]
 
 
 @pytest.mark.parametrize(("text", "expected"), FINDINGS)
-def test_a_finding_names_everything_that_does_not_come_from_the_secret(
-    text: str, expected: str, tmp_path: Path
-) -> None:
+def test_finding_shows_everything_except_the_secret(text: str, expected: str, tmp_path: Path) -> None:
     write(tmp_path, {"node/cp1/70-a.yaml.j2": text})
     topology = stack()
-    said = [str(each) for each in check_patches(topology, {"cp1": rendered(topology, "cp1", tmp_path)})]
-    assert any(expected in each for each in said), said
-    assert not any(P in each or "a secret value" in each for each in said)
+    lines = [str(finding) for finding in check_patches(topology, {"cp1": rendered(topology, "cp1", tmp_path)})]
+    assert any(expected in line for line in lines), lines
+    assert not any(P in line or "a secret value" in line for line in lines)
 
 
-def test_the_values_of_a_patch_are_in_no_representation() -> None:
+def test_patch_repr_hides_secret_values() -> None:
     patch = filled(Patch("all/10-a.yaml.j2", f"a: {P}\n", frozenset({"a"})), {"a": "hunter2"})
     assert patch.text == 'a: "hunter2"\n' and "hunter2" not in repr(patch)

@@ -1,4 +1,4 @@
-"""The patches of docs/recipes.md, as a user copies them: the program takes each without a word, and so does Talos."""
+"""Every patch in docs/recipes.md passes the checks and Talos's own validation without warnings."""
 
 import base64
 import re
@@ -29,7 +29,7 @@ from tests.oracle.library import ask
 
 PAGE = PATCHES.parent / "docs" / "recipes.md"
 _BLOCK = re.compile(r"```yaml\n(.*?)```", re.DOTALL)
-_FIRST = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
+_HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
 _VERSIONS = {"v1.11": OLD, "v1.13": raw()["versions"], "v1.14": IN_DOCUMENTS}
 _CONTRACTS = {
     ", up to contract v1.13": ("v1.11", "v1.13"),
@@ -41,7 +41,7 @@ _LIBRARIES = {"v1.13": "1.13.9", "v1.14": "1.14.1"}
 
 @dataclass(frozen=True)
 class Recipe:
-    """A patch under a contract that it is for."""
+    """A recipe's patch, paired with one contract that it applies to."""
 
     file: str
     text: str
@@ -49,48 +49,52 @@ class Recipe:
 
     @property
     def changes(self) -> dict[str, Any]:
-        """The stack that it is tried on."""
+        """The changes to the test stack that the recipe needs."""
         extensions = [f"siderolabs/{name}" for name in ("drbd", "tailscale") if name in self.text]
         return {**BARE_METAL, "images": {"default": {"extensions": extensions}}, "versions": _VERSIONS[self.contract]}
 
 
 def recipes() -> Iterator[Recipe]:
     for text in _BLOCK.findall(PAGE.read_text(encoding="utf-8")):
-        first = _FIRST.match(text)
-        assert first, f"a patch begins with the name of its file and its contract: {text[:80]}"
-        yield from (Recipe(first[1], text, contract) for contract in _CONTRACTS[first[2]])
+        header = _HEADER.match(text)
+        assert header, f"a recipe must start with a comment naming its file and contract: {text[:80]}"
+        yield from (Recipe(header[1], text, contract) for contract in _CONTRACTS[header[2]])
 
 
 @lru_cache
-def said_before(contract: str, folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def baseline(contract: str, folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
     return refused_and_warned(folder, {}, **Recipe("", "", contract).changes)
 
 
 @pytest.mark.parametrize("recipe", [*recipes()], ids=lambda recipe: f"{recipe.file}-{recipe.contract}")
-def test_a_recipe_is_taken_without_a_fault_or_a_warning(recipe: Recipe, tmp_path: Path) -> None:
-    before = said_before(recipe.contract, tmp_path)
+def test_recipe_has_no_errors_or_warnings(recipe: Recipe, tmp_path: Path) -> None:
+    before = baseline(recipe.contract, tmp_path)
     assert refused_and_warned(tmp_path, {recipe.file: recipe.text}, **recipe.changes) == before == ((), before[1])
 
 
 @pytest.mark.parametrize("contract", _LIBRARIES)
-def test_talos_takes_every_recipe_without_a_warning(contract: str, tmp_path: Path) -> None:
-    asked = [
+def test_talos_library_accepts_every_recipe(contract: str, tmp_path: Path) -> None:
+    configs = [
         (recipe.file, text)
         for number, recipe in enumerate(recipes())
         if recipe.contract == contract
         for text in configurations(recipe, tmp_path / str(number))
     ]
-    answers = ask(_LIBRARIES[contract], [{"read": text, "modes": ["metal"]} for _, text in asked])
-    said = [
+    answers = ask(_LIBRARIES[contract], [{"read": text, "modes": ["metal"]} for _, text in configs])
+    results = [
         (file, answer.get("error") or answer["judgements"]["metal"])
-        for (file, _), answer in zip(asked, answers, strict=True)
+        for (file, _), answer in zip(configs, answers, strict=True)
     ]
-    assert len(said) > 2 * 20
-    assert [each for each in said if isinstance(each[1], str) or each[1].get("error") or each[1].get("warnings")] == []
+    assert len(results) > 2 * 20
+    assert [
+        (file, result)
+        for file, result in results
+        if isinstance(result, str) or result.get("error") or result.get("warnings")
+    ] == []
 
 
 def configurations(recipe: Recipe, root: Path) -> Iterator[str]:
-    """What the two machines of the stack are given, with values for all secrets."""
+    """Yield the final configs of the stack's two nodes, with all secrets substituted."""
     shutil.copytree(PATCHES, root)
     topology = stack(**recipe.changes)
     write(root, {recipe.file: recipe.text})
@@ -101,7 +105,7 @@ def configurations(recipe: Recipe, root: Path) -> Iterator[str]:
 
 @lru_cache
 def secrets(contract: str) -> dict[str, str]:
-    """Values of the form that the recipes ask for: fields have a PEM in base64."""
+    """Return secret values in the formats that the recipes need. In v1alpha1 fields, a PEM is base64-encoded."""
     pair = placeholder_bundle().os
     pems = {"registryCa": pair.crt, "registryCertificate": pair.crt, "registryKey": pair.key}
     if contract < "v1.14":

@@ -1,4 +1,4 @@
-"""What may be shown of a configuration, from files and from a machine."""
+"""Redaction of configs that are rendered from files, and of configs that are read from a node."""
 
 from dataclasses import replace
 
@@ -11,21 +11,21 @@ P = placeholder("pw")
 
 
 @pytest.mark.parametrize(("aescbc", "secretbox"), [("", "x"), ("x", ""), ("x", "x")])
-def test_placeholders_for_a_bundle_have_its_shape(aescbc: str, secretbox: str) -> None:
-    given = replace(placeholder_bundle(), aescbc_encryption_secret=aescbc, secretbox_encryption_secret=secretbox)
-    made = like(given)
-    assert bool(made.aescbc_encryption_secret) == bool(aescbc)
-    assert bool(made.secretbox_encryption_secret) == bool(secretbox)
+def test_placeholder_bundle_keeps_empty_secrets_empty(aescbc: str, secretbox: str) -> None:
+    bundle = replace(placeholder_bundle(), aescbc_encryption_secret=aescbc, secretbox_encryption_secret=secretbox)
+    placeholders = like(bundle)
+    assert bool(placeholders.aescbc_encryption_secret) == bool(aescbc)
+    assert bool(placeholders.secretbox_encryption_secret) == bool(secretbox)
 
 
-def test_what_is_not_the_same_with_placeholders_comes_from_a_secret() -> None:
-    made = {
+def test_values_that_differ_with_placeholders_are_secret() -> None:
+    config = {
         "v1alpha1": {"a": {"b": "1", "c": ["x", "s"]}, "k": {"s": 1}},
         "Kind/s": {"a": 1},
         "Kind": {"n": [{"s": 1}]},
     }
     without = {"v1alpha1": {"a": {"b": 1, "c": ["x"]}, "k": {"t": 1}}, "Kind/t": {"a": 1}, "Kind": {"n": []}}
-    places = secret_places(made, without)
+    places = secret_places(config, without)
     assert places == {
         ("v1alpha1", ("a", "b")),
         ("v1alpha1", ("a", "c", 1)),
@@ -33,20 +33,20 @@ def test_what_is_not_the_same_with_placeholders_comes_from_a_secret() -> None:
         ("Kind/s", ()),
         ("Kind", ("n", 0)),
     }
-    assert secret_places(made, made) == frozenset()
-    assert secret_places(made, None) == {(title, ()) for title in made}
-    shown = of_files(made, places)
+    assert secret_places(config, config) == frozenset()
+    assert secret_places(config, None) == {(title, ()) for title in config}
+    shown = of_files(config, places)
     assert list(shown) == ["v1alpha1", "Kind/(secret 1)", "Kind"]
     assert shown["v1alpha1"]["k"] == Redacted({"s": 1}) and "'s'" not in repr(shown)
 
 
-def test_what_holds_a_placeholder_comes_from_a_secret() -> None:
+def test_values_with_a_placeholder_are_secret() -> None:
     bundle = placeholder_bundle()
-    made = {
+    config = {
         "v1alpha1": {"a": f"x{P}y", "b": ["x", P], "c": {P: 1}, "d": {"e": bundle.cluster_secret}, "f": "x"},
         f"Kind/{P}": {"a": 1},
     }
-    assert secret_places(made, made) == {
+    assert secret_places(config, config) == {
         ("v1alpha1", ("a",)),
         ("v1alpha1", ("b", 1)),
         ("v1alpha1", ("c",)),
@@ -55,16 +55,16 @@ def test_what_holds_a_placeholder_comes_from_a_secret() -> None:
     }
 
 
-def test_of_files_what_stands_in_clear_is_redacted_by_its_place_or_its_looks() -> None:
-    made = {
+def test_rendered_plaintext_is_redacted_by_path_or_format() -> None:
+    config = {
         "v1alpha1": {"machine": {"env": {"DB_PASSWORD": "x", "A": "https://u:p@x"}, "nodeLabels": {"tier": "gold"}}}
     }
-    machine = of_files(made, ())["v1alpha1"]["machine"]
+    machine = of_files(config, ())["v1alpha1"]["machine"]
     assert machine["nodeLabels"] == {"tier": "gold"}
     assert all(isinstance(value, Redacted) for value in machine["env"].values())
 
 
-def test_of_a_machine_only_public_places_are_shown_and_what_the_files_say_openly() -> None:
+def test_live_config_shows_only_public_or_desired_values() -> None:
     ours = {
         "v1alpha1": {
             "machine": {
@@ -90,14 +90,14 @@ def test_of_a_machine_only_public_places_are_shown_and_what_the_files_say_openly
     shown = of_machine(live, ours, ["299419"])["v1alpha1"]["machine"]
     assert shown["nodeLabels"] == {"was": "gold", "is": Redacted("silver"), "n": Redacted("12"), "b": True}
     assert [str(shown["nodeLabels"]["is"]), str(shown["env"])] == ["(not shown)", "{'x': Redacted(certain=True)}"]
-    assert [str(each) for each in shown["udev"]["rules"]] == ["(secret)", "(secret)"]
+    assert [str(rule) for rule in shown["udev"]["rules"]] == ["(secret)", "(secret)"]
     assert str(shown["sysctls"]["a"]) == "(not shown)" and str(shown["certSANs"][0]) == "(not shown)"
     assert (shown["install"]["wipe"], shown["install"]["disk"]) == (True, "/dev/vda")
     assert str(shown["install"]["image"]) == "(secret)"
     assert shown["network"] == live["v1alpha1"]["machine"]["network"]
 
 
-def test_a_secret_that_is_a_key_or_a_name_on_a_machine_takes_the_whole_with_it() -> None:
+def test_secret_key_or_name_redacts_its_whole_container() -> None:
     live = {
         "v1alpha1": {"machine": {"nodeLabels": {"hunter2": "x", "a": "b"}}},
         "ExtensionServiceConfig/hunter2": {"a": 1},
@@ -121,7 +121,7 @@ def test_a_secret_that_is_a_key_or_a_name_on_a_machine_takes_the_whole_with_it()
         ("HostnameConfig", "hostname"),
     ],
 )
-def test_places_that_hold_no_secret(title: str, path: str) -> None:
+def test_public_paths(title: str, path: str) -> None:
     assert is_public(title, tuple(path.split(".")))
 
 
@@ -144,16 +144,16 @@ def test_places_that_hold_no_secret(title: str, path: str) -> None:
         ("v1alpha1", "no.such.place"),
     ],
 )
-def test_places_that_may_hold_a_secret(title: str, path: str) -> None:
+def test_paths_that_may_hold_a_secret_are_not_public(title: str, path: str) -> None:
     assert not is_public(title, tuple(path.split(".")))
 
 
-def test_no_place_where_talos_keeps_a_secret_is_shown() -> None:
+def test_machine_secret_paths_are_always_hidden() -> None:
     for path in (("machine", "token"), ("cluster", "ca", "key"), ("cluster", "etcd", "ca", "crt"), ("cluster", "id")):
         assert looks_secret(path, "x")
 
 
-def test_a_variable_of_a_pod_is_not_shown_as_its_name_stands_beside_it() -> None:
+def test_pod_environment_values_are_hidden() -> None:
     container = {"image": "a", "env": [{"name": "DB_PASSWORD", "value": "hunter2"}]}
     shown = of_files({"v1alpha1": {"machine": {"pods": [{"spec": {"containers": [container]}}]}}}, ())
     assert "hunter2" not in str(shown) and "DB_PASSWORD" in str(shown)

@@ -1,4 +1,4 @@
-"""Mirrors with paths, and credentials of registries that are behind mirrors."""
+"""Registry mirrors with paths, and credentials for registries that are behind mirrors."""
 
 from pathlib import Path
 from typing import Any
@@ -16,7 +16,7 @@ MIRROR = "https://mirror.example.net"
 
 
 def warned(folder: Path, text: str, mirrors: Any, *more: str) -> tuple[str, ...]:
-    files = {f"all/7{at}-x.yaml.j2": each for at, each in enumerate((text, *more))}
+    files = {f"all/7{index}-x.yaml.j2": patch for index, patch in enumerate((text, *more))}
     refused, lines = refused_and_warned(folder, files, **({"network__registryMirrors": mirrors} if mirrors else {}))
     assert refused == ()
     return lines
@@ -26,15 +26,15 @@ def warned(folder: Path, text: str, mirrors: Any, *more: str) -> tuple[str, ...]
 @pytest.mark.parametrize(
     ("registry", "mirrors"), [("docker.io", {"docker.io": [MIRROR]}), ("ghcr.io", {"*": [MIRROR]})]
 )
-def test_a_credential_that_no_mirror_gets_is_warned_of(text: str, registry: str, mirrors: Any, tmp_path: Path) -> None:
+def test_credential_that_no_mirror_uses_warns(text: str, registry: str, mirrors: Any, tmp_path: Path) -> None:
     (line,) = warned(tmp_path, text % registry, mirrors)
-    assert f"the credential of {registry} is sent to none of its mirrors (mirror.example.net, patches/all/28-" in line
-    assert line.endswith("put it under the name of the mirror, mirror.example.net [unused-credential]")
+    assert f"the credential for {registry} does not apply to its mirrors (mirror.example.net, patches/all/28-" in line
+    assert line.endswith("use the mirror's host name, mirror.example.net [unused-credential]")
 
 
-def test_a_mirror_in_a_document_counts_too(tmp_path: Path) -> None:
+def test_mirror_document_is_checked_too(tmp_path: Path) -> None:
     (line,) = warned(tmp_path, AUTH_DOCUMENT % "ghcr.io", None, MIRROR_DOCUMENT % ("ghcr.io", MIRROR))
-    assert "none of its mirrors (mirror.example.net, patches/all/71-x.yaml.j2:4)" in line
+    assert "does not apply to its mirrors (mirror.example.net, patches/all/71-x.yaml.j2:4)" in line
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_a_mirror_in_a_document_counts_too(tmp_path: Path) -> None:
         ("ghcr.io", {"ghcr.io": ["https://ghcr.io"], "*": [MIRROR]}),
     ],
 )
-def test_a_credential_that_is_used_is_clean(registry: str, mirrors: Any, tmp_path: Path) -> None:
+def test_used_credential_passes(registry: str, mirrors: Any, tmp_path: Path) -> None:
     assert warned(tmp_path, AUTH % registry, mirrors) == ()
 
 
@@ -59,29 +59,29 @@ MIRRORS = "machine: {registries: {mirrors: {docker.io: {%s}}}}\n"
     [
         (
             "overridePath: false",
-            'machine.registries.mirrors["docker.io"].overridePath is false; the topology says true',
+            'machine.registries.mirrors["docker.io"].overridePath is false, but the stack file specifies true',
         ),
-        ("overridePath: {$patch: delete}", 'mirrors["docker.io"].overridePath is gone; the topology says true'),
+        ("overridePath: {$patch: delete}", '["docker.io"].overridePath is not set, but the stack file specifies true'),
         (
             "endpoints: ['https://robot:t0ps3cret@other.example.net/']",
-            "the mirror other.example.net of docker.io has no path, and by overridePath"
-            " (patches/all/28-registries.yaml.j2:10) none is added; end its URL with /v2 [mirror-path]",
+            "mirror other.example.net of docker.io has no path, but overridePath is set"
+            " (patches/all/28-registries.yaml.j2:10); append /v2 to its URL [mirror-path]",
         ),
     ],
 )
-def test_a_patch_leaves_no_mirror_without_its_path(settings: str, message: str, tmp_path: Path) -> None:
+def test_patch_cannot_leave_a_mirror_without_its_path(settings: str, message: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
     (line,), _ = refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH)
     assert line.startswith("patches/all/70-x.yaml:1 (cp1, w1): ") and message in line
 
 
 @pytest.mark.parametrize("settings", ["overridePath: true", f"endpoints: ['{MIRROR}/v2/other']", "$patch: delete"])
-def test_a_mirror_with_its_path_or_none_at_all_is_clean(settings: str, tmp_path: Path) -> None:
+def test_mirror_with_a_path_or_deleted_mirror_passes(settings: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
     assert refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH) == ((), ())
 
 
-def test_a_url_with_a_password_that_appears_twice_is_not_shown(tmp_path: Path) -> None:
+def test_duplicate_url_with_a_password_is_hidden(tmp_path: Path) -> None:
     url = "https://robot:t0ps3cret@mirror.example.net"
     lines = refused_and_warned(tmp_path, {"all/70-x.yaml": MIRRORS % f"endpoints: ['{url}', '{url}']"})[0]
     assert "a secret value appears twice in endpoints" in lines[0]
@@ -95,10 +95,10 @@ def test_a_url_with_a_password_that_appears_twice_is_not_shown(tmp_path: Path) -
         MIRROR_DOCUMENT % ("quay.io", "%s/v2/quay"),
     ],
 )
-def test_a_path_behind_v2_gets_another_v2_without_override_path(text: str, tmp_path: Path) -> None:
+def test_v2_inside_a_path_warns_without_override_path(text: str, tmp_path: Path) -> None:
     (line,) = warned(tmp_path, text % MIRROR, None)
-    assert "the mirror mirror.example.net of quay.io has /v2 in its path, and containerd adds another one" in line
-    assert line.endswith("set overridePath: true beside it [mirror-path-twice]")
+    assert "mirror mirror.example.net of quay.io has /v2 in its path, and containerd appends another /v2" in line
+    assert line.endswith("set overridePath: true for it [mirror-path-twice]")
     assert warned(tmp_path, (text % MIRROR).replace("v2/quay", "quay/v2"), None) == ()
     with_override = text.replace("/v2/quay}", "/v2/quay, overridePath: true}").replace(
         "[%s/v2/quay]}", "[%s/v2/quay], overridePath: true}"
@@ -114,9 +114,9 @@ def test_a_path_behind_v2_gets_another_v2_without_override_path(text: str, tmp_p
     ],
 )
 @pytest.mark.parametrize("text", [AUTH, AUTH_DOCUMENT])
-def test_a_credential_has_the_host_and_port_of_its_registry(
+def test_credential_must_match_the_registry_host_and_port(
     text: str, name: str, mirror: str, host: str, tmp_path: Path
 ) -> None:
     (line,) = warned(tmp_path, text % name, {"docker.io": [mirror]})
-    assert f"the credential of {name} is sent to no host of that name: images come from {host}; put it" in line
+    assert f"the credential for {name} is never used, because images are pulled from {host}; use {host} as" in line
     assert warned(tmp_path, text % host, {"docker.io": [mirror]}) == ()

@@ -1,3 +1,5 @@
+"""Image Factory schematic IDs, installer references and disk images."""
+
 from dataclasses import dataclass
 
 import pytest
@@ -15,20 +17,20 @@ class Image:
     overlay: Overlay | None = None
 
 
-def test_the_schematic_without_customization_has_the_factory_id() -> None:
+def test_empty_schematic_id_matches_the_factory() -> None:
     assert Schematic().id == "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
 
-def test_the_schematic_with_the_guest_agent_has_the_factory_id() -> None:
+def test_guest_agent_schematic_id_matches_the_factory() -> None:
     assert Schematic.of(Image(extensions=("siderolabs/qemu-guest-agent",))).id == GUEST_AGENT
 
 
-def test_the_schematic_of_a_raspberry_pi_has_the_id_that_talos_documents() -> None:
+def test_raspberry_pi_schematic_id_matches_the_talos_docs() -> None:
     overlay = Overlay(image="siderolabs/sbc-raspberrypi", name="rpi_generic")
     assert Schematic.of(Image(overlay=overlay)).id == "ee21ef4a5ef808a9b7484cc0dda0f25075021691c8c09a276591eedb638ea1f9"
 
 
-def test_extensions_are_sorted_and_counted_once_and_kernel_arguments_keep_their_order() -> None:
+def test_extensions_are_sorted_but_kernel_arguments_keep_order() -> None:
     image = Image(extensions=("siderolabs/z", "siderolabs/a", "siderolabs/z"), extra_kernel_args=("b=1", "-a", "b=2"))
     assert Schematic.of(image).yaml == (
         "customization:\n"
@@ -61,12 +63,12 @@ def test_extensions_are_sorted_and_counted_once_and_kernel_arguments_keep_their_
         ("?a", "?a"),
     ],
 )
-def test_kernel_arguments_are_quoted_as_the_factory_quotes_them(argument: str, written: str) -> None:
+def test_kernel_arguments_are_quoted_like_the_factory(argument: str, written: str) -> None:
     assert f"        - {written}\n" in Schematic(extra_kernel_args=(argument,)).yaml
 
 
-def test_a_kernel_argument_with_a_control_character_is_refused() -> None:
-    with pytest.raises(ValueError, match="cannot be printed"):
+def test_control_character_in_kernel_argument_is_rejected() -> None:
+    with pytest.raises(ValueError, match="contains an unprintable character"):
         _ = Schematic(extra_kernel_args=("a\nb",)).yaml
 
 
@@ -80,28 +82,32 @@ def test_a_kernel_argument_with_a_control_character_is_refused() -> None:
         ("nocloud", True, f"factory.talos.dev/nocloud-installer-secureboot/{GUEST_AGENT}:v1.13.9"),
     ],
 )
-def test_the_installer_keeps_platform_schematic_and_boot(platform: str, secure_boot: bool, reference: str) -> None:
-    found = installer("https://factory.talos.dev", platform, GUEST_AGENT, "v1.13.9", secure_boot=secure_boot)
-    assert found == reference
+def test_installer_reflects_platform_schematic_and_secure_boot(
+    platform: str, secure_boot: bool, reference: str
+) -> None:
+    image = installer("https://factory.talos.dev", platform, GUEST_AGENT, "v1.13.9", secure_boot=secure_boot)
+    assert image == reference
 
 
-def test_an_own_factory_keeps_its_port() -> None:
+def test_custom_factory_keeps_its_port() -> None:
     assert installer("https://127.0.10.2:8443/", "metal", GUEST_AGENT, "v1.13.9").startswith("127.0.10.2:8443/metal-")
 
 
-def test_proxmox_gets_a_disk_image_that_it_can_import() -> None:
+def test_proxmox_gets_an_importable_disk_image() -> None:
     image = disk_image("https://factory.talos.dev", "nocloud", GUEST_AGENT, "v1.13.9")
     assert image.url == f"https://factory.talos.dev/image/{GUEST_AGENT}/v1.13.9/nocloud-amd64.qcow2"
     assert image.file_name == "talos-v1.13.9-ce4c9805-nocloud-amd64.qcow2"
     assert image.content_type == "import"
 
 
-def test_a_secure_boot_image_says_so_in_its_name() -> None:
+def test_secure_boot_image_has_a_suffix() -> None:
     image = disk_image("factory.talos.dev", "nocloud", GUEST_AGENT, "v1.13.9", secure_boot=True)
     assert image.url.endswith("/nocloud-amd64-secureboot.qcow2")
 
 
 @pytest.mark.parametrize("platform", ["nocloud", "openstack", "scaleway"])
-def test_a_compressed_image_is_refused_where_nothing_unpacks_it(platform: str) -> None:
-    with pytest.raises(UnknownFormatError, match=r"raw\.xz is not a disk image that platform .* can take; use .*qcow2"):
+def test_compressed_image_is_rejected_where_unsupported(platform: str) -> None:
+    with pytest.raises(
+        UnknownFormatError, match=r"platform .* cannot import the disk image format raw\.xz; use .*qcow2"
+    ):
         disk_image("https://factory.talos.dev", platform, GUEST_AGENT, "v1.13.9", image_format="raw.xz")

@@ -1,4 +1,4 @@
-"""The rendered patches merged and validated as Talos does it, for every stack of the repo and every kind of cluster."""
+"""The built-in patches pass Talos's merge and validation, for every example stack and stack variant."""
 
 import shutil
 from collections.abc import Iterator
@@ -58,20 +58,20 @@ def bundle(contract: str) -> Bundle:
 
 
 def configuration(topology: Topology, name: str, root: Path = PATCHES) -> Configuration:
-    """The configuration of a node as its machine reads it."""
+    """Return a node's config as its Talos release decodes it."""
     secrets, patches = bundle(str(topology.versions.contract)), rendered(topology, name, root)
     text = generate_configuration(arguments(topology, topology.node(name), patches, secrets))
     return parse_configuration(text, str(topology.versions.talos))
 
 
 @pytest.mark.parametrize("topology", list(clusters()))
-def test_every_node_gets_a_configuration_that_talos_takes_without_a_warning(topology: Topology) -> None:
+def test_every_node_config_validates_without_warnings(topology: Topology) -> None:
     for node in topology.nodes:
         assert validate(configuration(topology, node.name)) == ()
 
 
 @pytest.mark.parametrize("changes", [{}, {"versions": OLD}, {"versions": IN_DOCUMENTS}], ids=["1.13", "1.11", "1.14"])
-def test_a_schedulable_control_plane_has_no_label_that_keeps_load_balancers_away(
+def test_schedulable_control_plane_has_no_load_balancer_exclusion_label(
     changes: dict[str, Any], tmp_path: Path
 ) -> None:
     shutil.copytree(PATCHES, tmp_path, dirs_exist_ok=True)
@@ -79,12 +79,12 @@ def test_a_schedulable_control_plane_has_no_label_that_keeps_load_balancers_away
     write(tmp_path, {"all/69-label.yaml": delete, "controlplane/70-label.yaml": delete})
     topology = stack(allowSchedulingOnControlPlanes=True, **changes)
     for node in topology.nodes:
-        found = configuration(topology, node.name, tmp_path)
-        assert validate(found) == ()
-        assert LABEL not in found.text
+        config = configuration(topology, node.name, tmp_path)
+        assert validate(config) == ()
+        assert LABEL not in config.text
 
 
-def test_a_delete_of_an_absent_document_changes_nothing(tmp_path: Path) -> None:
+def test_deleting_an_absent_document_changes_nothing(tmp_path: Path) -> None:
     shutil.copytree(PATCHES, tmp_path, dirs_exist_ok=True)
     write(tmp_path, {"all/70-time.yaml": "apiVersion: v1alpha1\nkind: TimeSyncConfig\n$patch: delete\n"})
     assert configuration(stack(), "w1", tmp_path) == configuration(stack(), "w1")

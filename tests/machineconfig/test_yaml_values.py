@@ -1,4 +1,4 @@
-"""What is written stays what it is, from the patch to the text that a machine gets: YAML 1.2, nothing of YAML 1.1."""
+"""Values reach the final config exactly as written in a patch, following YAML 1.2 rather than YAML 1.1."""
 
 import re
 
@@ -15,7 +15,7 @@ from tests.machineconfig.stacks import rendered, stack
 
 TOPOLOGY = stack()
 PATCHES = rendered(TOPOLOGY, "w1")
-# What a reader of YAML 1.1 takes for numbers in base 60, booleans, octal numbers and dates.
+# Words that a YAML 1.1 parser reads as base-60 numbers, booleans, octal numbers or dates.
 WORDS = ["52:54:00:12:34:56", "12:34:56", "off", "on", "yes", "No", "y", "010", "0o10", "1_000", "2024-01-01", "1.10"]
 WORDS += ["0x1f", "1e3", "+5", ".5", "=", "<<", "2024-01-01T00:00:00Z", "0b1", "true", "1.0", "190:20:30"]
 
@@ -26,20 +26,20 @@ def configuration(text: str) -> str:
 
 
 def label(text: str) -> object:
-    """The label of a configuration, read by a reader of YAML 1.2 that has nothing to do with the machinery."""
+    """Read the test label from a config with an independent YAML 1.2 parser."""
     documents = list(YAML(typ="safe", pure=True).load_all(text))
     return documents[0]["machine"]["nodeLabels"]["x"]
 
 
 @pytest.mark.parametrize("word", WORDS)
-def test_a_plain_word_where_text_is_wanted_reaches_the_machine_as_it_is_written(word: str) -> None:
+def test_unquoted_word_in_a_string_field_is_preserved(word: str) -> None:
     text = configuration(f"machine:\n  nodeLabels:\n    x: {word}\n")
     assert label(text) == word
     assert parse_configuration(text).find("machine", "nodeLabels", "x") == word
 
 
 @pytest.mark.parametrize("word", WORDS)
-def test_a_word_in_quotes_where_anything_goes_stays_text(word: str) -> None:
+def test_quoted_word_in_a_free_form_map_stays_a_string(word: str) -> None:
     text = configuration(f'machine:\n  kubelet:\n    extraConfig:\n      x: "{word}"\n')
     (document, *_) = YAML(typ="safe", pure=True).load_all(text)
     assert document["machine"]["kubelet"]["extraConfig"]["x"] == word
@@ -47,20 +47,20 @@ def test_a_word_in_quotes_where_anything_goes_stays_text(word: str) -> None:
 
 
 @pytest.mark.parametrize("word", ["off", "on", "yes", "no", "y", "52:54:00:12:34:56", "12:34:56"])
-def test_a_plain_word_of_yaml_1_1_where_anything_goes_stays_text(word: str) -> None:
+def test_yaml_1_1_word_in_a_free_form_map_stays_a_string(word: str) -> None:
     text = configuration(f"machine:\n  kubelet:\n    extraConfig:\n      x: {word}\n")
     assert parse_configuration(text).find("machine", "kubelet", "extraConfig", "x") == word
 
 
-# The other reader takes `+_`, without a digit, and `.0_` for numbers, or fails.
+# ruamel.yaml reads `+_` (which has no digit) and `.0_` as numbers, or fails on them.
 _TEXT = st.from_regex(r"[0-9a-fA-FoxeEyYnN:._+-]{1,12}", fullmatch=True)
 
 
 @given(_TEXT.filter(lambda word: word.strip("+-_") and not re.match(r"\.[0-9]*_", word)))
-def test_any_text_in_quotes_reaches_the_machine_as_it_is_written(word: str) -> None:
+def test_any_quoted_string_is_preserved(word: str) -> None:
     assert label(configuration(f'machine:\n  nodeLabels:\n    x: "{word}"\n')) == word
 
 
-def test_the_host_name_document_keeps_off_as_text() -> None:
+def test_hostname_document_keeps_off_as_a_string() -> None:
     (document,) = parse_configuration(configuration("machine: {sysctls: {a: b}}\n")).of_kind("HostnameConfig")
     assert document.values["auto"] == "off"

@@ -1,4 +1,4 @@
-"""Every value has a chain of steps, and the files it names are enough to make the value again."""
+"""Every value has a history, and the files in that history are enough to reproduce the value."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -33,55 +33,55 @@ def nodes() -> Iterator[Any]:
             yield pytest.param(args, patches[node.name], id=f"{name}-{node.name}")
 
 
-def made(args: GenerateArgs, patches: Sequence[Patch]) -> dict[str, Any]:
-    """The configuration as the provider makes it, by another way than origins do."""
+def generate(args: GenerateArgs, patches: Sequence[Patch]) -> dict[str, Any]:
+    """Generate the config as the provider does, independently of the code under test."""
     texts = tuple(patch.text for patch in patches)
     text = generate_configuration(GenerateArgs(**{**vars(args), "patches": texts}))
     return {title_of(values): values for values in load(text) if values}
 
 
-def files_behind(found: Origins, title: str, path: Path) -> frozenset[str]:
-    """The files in the chain of a value; in a list, of everything in it, since entries stand where others let them."""
-    outermost = next((path[:at] for at, part in enumerate(path) if isinstance(part, int)), path)
-    chains = [found.steps(title, (*outermost, *p)) for p, _ in leaves(value_at(found.documents[title], outermost))]
-    gone = [steps for at, place, steps in found.removed if at == title and place[: len(outermost)] == outermost]
-    return frozenset(step.origin.file for steps in (*chains, *gone) for step in steps)
+def source_files(result: Origins, title: str, path: Path) -> frozenset[str]:
+    """Return the files in a value's history. For a list entry, use the whole list, since positions depend on it."""
+    outermost = next((path[:index] for index, part in enumerate(path) if isinstance(part, int)), path)
+    chains = [result.steps(title, (*outermost, *p)) for p, _ in leaves(value_at(result.documents[title], outermost))]
+    deletions = [
+        steps for document, place, steps in result.removed if document == title and place[: len(outermost)] == outermost
+    ]
+    return frozenset(step.origin.file for steps in (*chains, *deletions) for step in steps)
 
 
-def replays(args: GenerateArgs, patches: Sequence[Patch]) -> Origins:
-    """Make every value again from the files of its chain alone."""
-    found = origins(args, patches)
-    assert found.documents == made(args, patches)
+def check_replay(args: GenerateArgs, patches: Sequence[Patch]) -> Origins:
+    """Reproduce every value from only the files in its history."""
+    result = origins(args, patches)
+    assert result.documents == generate(args, patches)
 
     @lru_cache
-    def again(files: frozenset[str]) -> dict[str, Any]:
-        return made(args, [patch for patch in patches if patch.source in files])
+    def regenerate(files: frozenset[str]) -> dict[str, Any]:
+        return generate(args, [patch for patch in patches if patch.source in files])
 
-    for title, path, value, _ in found.all():
-        assert value_at(again(files_behind(found, title, path))[title], path) == value, written(title, path)
-    return found
-
-
-@pytest.mark.parametrize(("args", "patches"), list(nodes()))
-def test_the_files_of_a_chain_make_its_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    replays(args, patches)
+    for title, path, value, _ in result.all():
+        assert value_at(regenerate(source_files(result, title, path))[title], path) == value, written(title, path)
+    return result
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
-def test_the_files_of_an_entry_of_a_list_are_enough_for_the_entry(
-    args: GenerateArgs, patches: tuple[Patch, ...]
-) -> None:
-    found = origins(args, patches)
-    for title, path, value, steps in found.all():
+def test_history_files_reproduce_each_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
+    check_replay(args, patches)
+
+
+@pytest.mark.parametrize(("args", "patches"), list(nodes()))
+def test_history_files_reproduce_each_list_entry(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
+    result = origins(args, patches)
+    for title, path, value, steps in result.all():
         if isinstance(path[-1], int) and not any(isinstance(part, int) for part in path[:-1]):
             files = {step.origin.file for step in steps}
-            alone = made(args, [patch for patch in patches if patch.source in files])
-            assert value in value_at(alone[title], path[:-1]), written(title, path)
+            partial = generate(args, [patch for patch in patches if patch.source in files])
+            assert value in value_at(partial[title], path[:-1]), written(title, path)
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
-def test_the_line_of_a_step_speaks_of_the_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    rows: dict[tuple[str, int | None], str] = defaultdict(str)  # a line of a template may come to several
+def test_step_line_mentions_the_key_or_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
+    rows: dict[tuple[str, int | None], str] = defaultdict(str)  # one template line may render as several
     for patch in patches:
         for number, text in enumerate(patch.text.splitlines(), 1):
             rows[patch.source, patch.line(number)] += text
@@ -93,26 +93,26 @@ def test_the_line_of_a_step_speaks_of_the_value(args: GenerateArgs, patches: tup
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
-def test_without_the_last_file_a_value_is_the_one_it_overrode(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    found = origins(args, patches)
+def test_removing_the_last_file_restores_the_earlier_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
+    result = origins(args, patches)
     for source in {patch.source for patch in patches}:
         without = origins(args, [patch for patch in patches if patch.source != source])
-        for title, path, _, steps in found.all():
+        for title, path, _, steps in result.all():
             if steps[-1].origin.file != source or any(isinstance(part, int) for part in path):
                 continue
             earlier = [step for step in steps if step.origin.file != source]
             try:
-                now: Steps = without.steps(title, path)
+                remaining: Steps = without.steps(title, path)
             except LookupError:
-                now = ()
-            assert [step.value for step in now] == [step.value for step in earlier], written(title, path)
+                remaining = ()
+            assert [step.value for step in remaining] == [step.value for step in earlier], written(title, path)
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
-def test_every_place_is_found_again_by_its_text(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    found = origins(args, patches)
-    for title, path, _, _ in found.all():
-        assert find(found.documents, written(title, path)) == (title, path)
+def test_formatted_path_can_be_looked_up(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
+    result = origins(args, patches)
+    for title, path, _, _ in result.all():
+        assert find(result.documents, written(title, path)) == (title, path)
 
 
 POOL = (
@@ -148,13 +148,13 @@ JSON = (
 )
 
 
-def taken(args: GenerateArgs, texts: list[str]) -> list[Patch]:
-    """The texts that Talos takes in this order, as patches."""
+def applicable(args: GenerateArgs, texts: list[str]) -> list[Patch]:
+    """Return, as patches, the texts that Talos accepts in this order."""
     patches: list[Patch] = []
     for number, text in enumerate(texts):
         patch = Patch(f"{number:02}.yaml", text)
         try:
-            made(args, [*patches, patch])
+            generate(args, [*patches, patch])
         except ConfigError:
             continue
         patches.append(patch)
@@ -163,12 +163,12 @@ def taken(args: GenerateArgs, texts: list[str]) -> list[Patch]:
 
 @given(st.lists(st.sampled_from(POOL), max_size=8))
 @settings(max_examples=150)
-def test_any_patches_leave_a_trace_that_is_whole(texts: list[str]) -> None:
-    patches = taken(ARGS, texts)
-    found = origins(ARGS, patches)
-    assert found.documents == made(ARGS, patches)
+def test_random_patches_produce_a_complete_trace(texts: list[str]) -> None:
+    patches = applicable(ARGS, texts)
+    result = origins(ARGS, patches)
+    assert result.documents == generate(ARGS, patches)
     lines = {patch.source: patch.text.splitlines() for patch in patches}
-    for title, path, value, steps in found.all():
+    for title, path, value, steps in result.all():
         for step in steps:
             if step.origin.file and step.origin.line is not None and not step.deleted:
                 line = lines[step.origin.file][step.origin.line - 1]
@@ -179,96 +179,96 @@ def test_any_patches_leave_a_trace_that_is_whole(texts: list[str]) -> None:
                     value,
                     line,
                 )
-    for _, _, steps in found.removed:
+    for _, _, steps in result.removed:
         assert steps[-1].deleted and len(steps) > 1 and steps[-1].origin.file
 
 
 @given(st.lists(st.sampled_from((*POOL, *JSON)), max_size=6))
 @settings(max_examples=100)
-def test_any_patches_of_one_document_are_traced_too(texts: list[str]) -> None:
-    patches = taken(OLD_ARGS, texts)
-    assert origins(OLD_ARGS, patches).documents == made(OLD_ARGS, patches)
+def test_random_json_and_merge_patches_are_traced(texts: list[str]) -> None:
+    patches = applicable(OLD_ARGS, texts)
+    assert origins(OLD_ARGS, patches).documents == generate(OLD_ARGS, patches)
 
 
-def chain(found: Origins, text: str) -> list[tuple[str, Any]]:
-    title, path = find(found.documents, text) or pytest.fail(f"nothing at {text}")
-    return [(str(step.origin), step.value) for step in found.steps(title, path)]
+def history(result: Origins, text: str) -> list[tuple[str, Any]]:
+    title, path = find(result.documents, text) or pytest.fail(f"nothing at {text}")
+    return [(str(step.origin), step.value) for step in result.steps(title, path)]
 
 
-def test_a_chain_names_files_lines_and_values_in_order() -> None:
-    found = origins(
+def test_history_lists_files_lines_and_values_in_order() -> None:
+    result = origins(
         ARGS, [Patch("all/a.yaml", POOL[12]), Patch("node/b.yaml", POOL[11]), Patch("node/c.yaml", POOL[12])]
     )
-    assert chain(found, "machine.install.disk") == [
+    assert history(result, "machine.install.disk") == [
         ("Talos defaults for worker, contract v1.13", "/dev/sda"),
         ("patches/all/a.yaml:3", "/dev/vda"),
         ("patches/node/c.yaml:3", "/dev/vda"),
     ]
-    assert chain(found, "machine.install.wipe")[-1] == ("patches/node/b.yaml:4", True)
+    assert history(result, "machine.install.wipe")[-1] == ("patches/node/b.yaml:4", True)
 
 
-def test_entries_of_lists_have_origins_of_their_own() -> None:
-    found = origins(ARGS, [Patch(f"{n}.yaml", POOL[n]) for n in (4, 5, 8, 9)])
-    assert [chain(found, f"machine.certSANs[{index}]")[-1][0] for index in range(4)] == [
+def test_list_entries_have_separate_origins() -> None:
+    result = origins(ARGS, [Patch(f"{n}.yaml", POOL[n]) for n in (4, 5, 8, 9)])
+    assert [history(result, f"machine.certSANs[{index}]")[-1][0] for index in range(4)] == [
         "patches/4.yaml:2",
         "patches/4.yaml:2",
         "patches/5.yaml:3",
         "patches/5.yaml:4",
     ]
-    assert chain(found, "machine.network.interfaces[0].addresses[0]")[-1][0] == "patches/8.yaml:5"
-    assert chain(found, "machine.network.interfaces[0].dhcp")[-1][0] == "patches/9.yaml:7"
-    assert chain(found, "machine.network.interfaces[1].mtu")[-1][0] == "patches/9.yaml:5"
+    assert history(result, "machine.network.interfaces[0].addresses[0]")[-1][0] == "patches/8.yaml:5"
+    assert history(result, "machine.network.interfaces[0].dhcp")[-1][0] == "patches/9.yaml:7"
+    assert history(result, "machine.network.interfaces[1].mtu")[-1][0] == "patches/9.yaml:5"
 
 
-def test_what_was_deleted_is_told_and_what_came_back_remembers_it() -> None:
+def test_deletion_is_recorded_and_kept_when_set_again() -> None:
     texts = [POOL[0], POOL[2]]
-    found = origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate(texts)])
-    ((title, path, steps),) = found.removed
+    result = origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate(texts)])
+    ((title, path, steps),) = result.removed
     assert written(title, path) == 'machine.sysctls["vm.a"]'
     assert [(str(step.origin), step.deleted) for step in steps] == [
         ("patches/0.yaml:3", False),
         ("patches/1.yaml:4", True),
     ]
-    back = origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate([*texts, POOL[1]])])
-    assert back.removed == ()
-    assert [origin for origin, _ in chain(back, "machine.sysctls.vm.a")] == [
+    restored = origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate([*texts, POOL[1]])])
+    assert restored.removed == ()
+    assert [origin for origin, _ in history(restored, "machine.sysctls.vm.a")] == [
         "patches/0.yaml:3",
         "patches/1.yaml:4",
         "patches/2.yaml:3",
     ]
 
 
-def test_a_document_that_was_deleted_is_told_whole() -> None:
-    found = origins(ARGS, [Patch("0.yaml", POOL[16])])
-    assert {written(title, path) for title, path, _ in found.removed} == {
+def test_deleted_document_records_all_its_values() -> None:
+    result = origins(ARGS, [Patch("0.yaml", POOL[16])])
+    assert {written(title, path) for title, path, _ in result.removed} == {
         "HostnameConfig:apiVersion",
         "HostnameConfig:kind",
         "HostnameConfig:auto",
     }
-    assert str(found.origin("HostnameConfig", ("auto",))) == "patches/0.yaml:1"
+    assert str(result.origin("HostnameConfig", ("auto",))) == "patches/0.yaml:1"
 
 
-def test_a_delete_of_what_talos_generates_is_told_once() -> None:
+def test_deleting_a_generated_value_is_recorded_once() -> None:
     topology = stack(allowSchedulingOnControlPlanes=True, versions=OLD)
     node = topology.node("cp1")
-    found = origins(arguments(topology, node, (), placeholder_bundle()), rendered(topology, "cp1"))
+    result = origins(arguments(topology, node, (), placeholder_bundle()), rendered(topology, "cp1"))
     label = "node.kubernetes.io/exclude-from-external-load-balancers"
-    removed = [(written(title, path), str(steps[-1].origin)) for title, path, steps in found.removed]
+    removed = [(written(title, path), str(steps[-1].origin)) for title, path, steps in result.removed]
     assert removed == [(f'machine.nodeLabels["{label}"]', "patches/controlplane/65-scheduling.yaml.j2:6")]
 
 
-def test_a_delete_of_what_is_not_there_leaves_no_trace(tmp_path: FolderPath) -> None:
+def test_deleting_an_absent_value_leaves_no_trace(tmp_path: FolderPath) -> None:
     text = "machine:\n  sysctls:\n    vm.a:\n      $patch: delete\n  network:\n    nameservers:\n      $patch: delete\n"
     topology = stack()
     patches = rendered(topology, "w1", write(tmp_path, {"all/70-own.yaml": text}))
-    found = origins(arguments(topology, topology.node("w1"), (), placeholder_bundle()), patches)
-    assert found.removed == ()
-    assert all(not step.origin.file for _, _, _, steps in found.all() for step in steps)
+    result = origins(arguments(topology, topology.node("w1"), (), placeholder_bundle()), patches)
+    assert result.removed == ()
+    assert all(not step.origin.file for _, _, _, steps in result.all() for step in steps)
 
 
-def test_places_that_are_near_are_named() -> None:
-    found = origins(ARGS, [Patch("0.yaml", POOL[17])])
-    assert near(found.documents, "machine.instal.disk")[0] == "machine.install.disk"
-    assert "UserVolumeConfig/x:provisioning.minSize" in near(found.documents, "UserVolumeConfig/x.minSize")
-    assert find(found.documents, "machine.install.disk.x") is None
-    assert find(found.documents, "UserVolumeConfig/x:provisioning.minSize") is not None
+def test_similar_paths_are_suggested() -> None:
+    result = origins(ARGS, [Patch("0.yaml", POOL[17])])
+    assert near(result.documents, "machine.instal.disk")[0] == "machine.install.disk"
+    assert "UserVolumeConfig/x:provisioning.minSize" in near(result.documents, "UserVolumeConfig/x.minSize")
+    assert find(result.documents, "machine.install.disk.x") is None
+    assert find(result.documents, "UserVolumeConfig/x:provisioning.minSize") is not None

@@ -1,4 +1,4 @@
-"""A stranger's template: every known way out of Jinja's sandbox is shut, and every one comes to an end."""
+"""Untrusted templates: known Jinja sandbox escapes are blocked, and every rendering terminates."""
 
 import os
 import random
@@ -15,11 +15,11 @@ from talos_stacks.machineconfig.templates.limits import LARGEST, LONGEST, STEPS
 from talos_stacks.machineconfig.templates.sandbox import Sandbox
 from tests.machineconfig.stacks import RenderingError, check_patches, refused, render_cluster, rendered, stack, write
 
-ALWAYS = 5.0
-"""Seconds for what is refused: it takes under one, and machines that run tests are busy."""
+TIME_LIMIT = 5.0
+"""Seconds allowed for a rejection. It takes less than one, but test machines are busy."""
 
-INTERNAL = [
-    # From Jinja's advisories and release notes, and from what circulates as ways out of template sandboxes.
+ESCAPES = [
+    # From Jinja's advisories and release notes, and from published sandbox escapes.
     "{{ cycler.__init__.__globals__.os.popen('id').read() }}",
     "{{ joiner.__init__.__globals__ }}",
     "{{ namespace.__init__.__globals__ }}",
@@ -120,9 +120,9 @@ INTERNAL = [
     "{{ node is callable }}",
     "{{ [''] | map('each item', -1) | list }}{{ x }}",
 ]
-"""Each asks for something that is no plain value, or says something that no patch can."""
+"""Each one accesses something other than plain data, or uses forbidden syntax."""
 
-CHANCE = ["{{ range(9) | random }}", "{{ [1, 2] | random }}", "{{ 'ab' | random }}", "{{ lipsum(n=1) }}"]
+RANDOM = ["{{ range(9) | random }}", "{{ [1, 2] | random }}", "{{ 'ab' | random }}", "{{ lipsum(n=1) }}"]
 
 ENDLESS = [
     "{% for i in range(100000) %}{% for j in range(100000) %}{% endfor %}{% endfor %}",
@@ -193,8 +193,8 @@ ENDLESS = [
 ]
 
 
-@pytest.mark.parametrize("template", INTERNAL)
-def test_what_is_no_plain_value_is_refused_with_its_line_and_a_cure(tmp_path: Path, template: str) -> None:
+@pytest.mark.parametrize("template", ESCAPES)
+def test_sandbox_escape_is_rejected_with_line_and_hint(tmp_path: Path, template: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"machine:\n  env:\n    A: 1 {template}\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert (finding.place.file, finding.place.line) == ("patches/all/10-a.yaml.j2", 3)
@@ -204,33 +204,32 @@ def test_what_is_no_plain_value_is_refused_with_its_line_and_a_cure(tmp_path: Pa
     assert "hunter2" not in str(finding)
 
 
-@pytest.mark.parametrize("template", CHANCE)
-def test_nothing_is_left_to_chance(tmp_path: Path, template: str) -> None:
+@pytest.mark.parametrize("template", RANDOM)
+def test_randomness_is_rejected(tmp_path: Path, template: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {template}\n"})
     assert refused(stack(), "cp1", tmp_path)[0].place.line == 1
 
 
 @pytest.mark.parametrize("template", ENDLESS)
-def test_what_would_take_too_long_or_too_much_room_is_refused_at_once(tmp_path: Path, template: str) -> None:
+def test_excessive_time_or_memory_is_rejected_quickly(tmp_path: Path, template: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": template})
     start = time.process_time()
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert time.process_time() - start < ALWAYS
+    assert time.process_time() - start < TIME_LIMIT
     assert finding.cure
     assert len(str(finding)) < 2000
 
 
-def test_what_takes_too_long_is_tried_for_one_node_and_said_for_all(tmp_path: Path) -> None:
+def test_step_limit_is_reported_once_for_all_nodes(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": "a: 1\n{% for i in range(10 ** 9) %}\n{% endfor %}\n"})
-    (finding,) = every_finding(tmp_path)
+    (finding,) = all_findings(tmp_path)
     assert str(finding) == (
-        "patches/all/10-a.yaml.j2:2 (cp1, w1): for i in range(10 ** 9) takes more than the "
-        f"{STEPS} steps that a patch may have; make its loops and texts shorter; what takes much working out becomes a "
-        "property in context.py"
+        "patches/all/10-a.yaml.j2:2 (cp1, w1): for i in range(10 ** 9) takes more than the template limit of "
+        f"{STEPS} steps; shorten its loops and strings, or put computed values under data in the stack file"
     )
 
 
-def every_finding(root: Path) -> tuple[Finding, ...]:
+def all_findings(root: Path) -> tuple[Finding, ...]:
     topology = stack()
     with pytest.raises(RenderingError) as error:
         render_cluster(topology, root=root)
@@ -274,7 +273,7 @@ def every_finding(root: Path) -> tuple[Finding, ...]:
         ("{{ 'a' in ['a'] and 'ell' in 'hello' and 5 is odd and 'x' is string }}", "true"),
     ],
 )
-def test_what_patches_need_is_there(tmp_path: Path, template: str, text: str) -> None:
+def test_common_template_features_work(tmp_path: Path, template: str, text: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: |\n  >{template}\n"})
     assert rendered(stack(), "cp1", tmp_path)[0].text == f"a: |\n  >{text}\n"
 
@@ -282,44 +281,41 @@ def test_what_patches_need_is_there(tmp_path: Path, template: str, text: str) ->
 @pytest.mark.parametrize(
     ("template", "message", "cure"),
     [
-        ("{{ 1 | zq }}", "zq is no filter", "a template has abs, capitalize, "),
+        ("{{ 1 | zq }}", "unknown filter zq", "available filters: abs, capitalize, "),
         (
             "{{ secret('a') | b64encode }}",
-            "b64encode is no filter",
-            "write the value under stringData, which is no base64",
+            "unknown filter b64encode",
+            "put the value under stringData, which needs no base64",
         ),
-        ("{{ node | to_yaml }}", "to_yaml is no filter", "write it with | flow"),
-        ("{{ [] | lenght }}", "lenght is no filter (near it: length)", "a template has "),
-        ("{{ 1 is definde }}", "definde is no test (near it: defined)", "a template has "),
-        ("{{ node.x() }}", "x(...) cannot be called in a template", "a template calls secret, include, range, "),
-        ("{{ node._name }}", "_name is not for templates", "read what the value itself has"),
-        ("{% macro a() %}{% endmacro %}", "macro is not allowed in a patch", "write it out; "),
-        ("{% include 'a' %}", "include reads another file as a template", "take {{ include("),
+        ("{{ node | to_yaml }}", "unknown filter to_yaml", "use | flow"),
+        ("{{ [] | lenght }}", 'unknown filter lenght (did you mean "length"?)', "available filters: "),
+        ("{{ 1 is definde }}", 'unknown test definde (did you mean "defined"?)', "available tests: "),
+        ("{{ node.x() }}", "x(...) cannot be called in a template", "available functions: secret, include, range; "),
+        ("{{ node._name }}", "_name is private", "use only public attributes"),
+        ("{% macro a() %}{% endmacro %}", "macro is not allowed in a patch", "write it out in full, "),
+        ("{% include 'a' %}", "include would load another file as a template", "use {{ include("),
     ],
 )
-def test_the_finding_says_what_to_write_instead(tmp_path: Path, template: str, message: str, cure: str) -> None:
+def test_finding_suggests_an_alternative(tmp_path: Path, template: str, message: str, cure: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {template}\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert finding.message == message
     assert finding.cure.startswith(cure)
 
 
-def test_a_template_that_is_too_long_is_refused_before_it_is_read(tmp_path: Path) -> None:
+def test_oversized_template_is_rejected_before_parsing(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": "#" * (LONGEST + 1)})
-    assert (
-        refused(stack(), "cp1", tmp_path)[0].message
-        == f"is longer than the {LONGEST} characters that a template may have"
-    )
+    assert refused(stack(), "cp1", tmp_path)[0].message == f"is longer than the template limit of {LONGEST} characters"
 
 
-def test_a_file_that_is_too_large_is_refused_before_it_is_read(tmp_path: Path) -> None:
+def test_oversized_file_is_rejected_before_reading(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml": "#" * (LARGEST + 1)})
     assert refused(stack(), "cp1", tmp_path)[0].message == f"is larger than {LARGEST} bytes"
 
 
 @pytest.mark.parametrize("name", ["all/10-a.yaml", "all/10-a.yaml.j2", "all", "node", "node/cp1"])
 @pytest.mark.parametrize("where", ["outside", "project/.git"])
-def test_a_link_out_of_the_project_is_refused_and_not_read(tmp_path: Path, name: str, where: str) -> None:
+def test_symlink_out_of_the_project_is_rejected_unread(tmp_path: Path, name: str, where: str) -> None:
     outside, patches = tmp_path / where, tmp_path / "project" / "patches"
     write(outside, {"10-a.yaml": "hunter2: 1\n", "cp1/10-a.yaml": "hunter2: 1\n"})
     (patches / name).parent.mkdir(parents=True)
@@ -330,10 +326,10 @@ def test_a_link_out_of_the_project_is_refused_and_not_read(tmp_path: Path, name:
 
 
 @pytest.mark.parametrize("name", ["{root}/manifests/a", "/etc/hostname", "../a", "manifests/../../a", "manifests/out"])
-def test_only_files_below_the_patches_are_included(tmp_path: Path, name: str) -> None:
+def test_include_is_limited_to_the_patches_directory(tmp_path: Path, name: str) -> None:
     root = tmp_path / "patches"
-    asked = name.format(root=root)
-    write(root, {"manifests/a": "x", "all/10-a.yaml.j2": f'a: {{{{ include("{asked}") }}}}\n'})
+    included = name.format(root=root)
+    write(root, {"manifests/a": "x", "all/10-a.yaml.j2": f'a: {{{{ include("{included}") }}}}\n'})
     write(tmp_path, {"a": "hunter2"})
     (root / "manifests/out").symlink_to(tmp_path / "a")
     (finding,) = refused(stack(), "cp1", root)
@@ -345,12 +341,12 @@ BOMB = "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 9)}]\n" if n else "a0:
 
 
 @pytest.mark.parametrize("text", [BOMB, "a: !!python/object/apply:os.system [id]\n", "a: &a [*a]\n", "[" * 100000])
-def test_yaml_that_would_grow_or_run_is_refused_at_once(tmp_path: Path, text: str) -> None:
+def test_yaml_bombs_and_python_tags_are_rejected_quickly(tmp_path: Path, text: str) -> None:
     write(tmp_path, {"all/10-a.yaml": text})
     topology = stack()
     start = time.process_time()
     findings = check_patches(topology, {"cp1": rendered(topology, "cp1", tmp_path)})
-    assert time.process_time() - start < ALWAYS
+    assert time.process_time() - start < TIME_LIMIT
     assert findings
 
 
@@ -371,23 +367,23 @@ BLOCKS = (
 )
 
 
-def made_up(chance: random.Random) -> str:
-    return "".join(chance.choice(BLOCKS).format(expression(chance, 4)) for _ in range(chance.randint(1, 4)))
+def random_template(rng: random.Random) -> str:
+    return "".join(rng.choice(BLOCKS).format(expression(rng, 4)) for _ in range(rng.randint(1, 4)))
 
 
-def expression(chance: random.Random, depth: int) -> str:
-    if chance.random() < 0.05:
-        return " ".join(chance.choice(WORDS.split()) for _ in range(chance.randint(1, 9)))
-    if depth == 0 or chance.random() < 0.3:
-        return chance.choice(VALUES.split())
-    return chance.choice(SHAPES.split()).format(expression(chance, depth - 1), expression(chance, depth - 1))
+def expression(rng: random.Random, depth: int) -> str:
+    if rng.random() < 0.05:
+        return " ".join(rng.choice(WORDS.split()) for _ in range(rng.randint(1, 9)))
+    if depth == 0 or rng.random() < 0.3:
+        return rng.choice(VALUES.split())
+    return rng.choice(SHAPES.split()).format(expression(rng, depth - 1), expression(rng, depth - 1))
 
 
-def test_whatever_is_written_ends_soon_in_a_patch_or_in_findings(tmp_path: Path) -> None:
-    chance = random.Random(7)
+def test_random_templates_terminate_with_output_or_findings(tmp_path: Path) -> None:
+    rng = random.Random(7)
     start, patches = time.process_time(), 0
     for _ in range(800):
-        write(tmp_path, {"all/10-a.yaml.j2": made_up(chance)})
+        write(tmp_path, {"all/10-a.yaml.j2": random_template(rng)})
         try:
             texts = [patch.text for patch in rendered(stack(), "cp1", tmp_path)]
         except RenderingError as error:
@@ -399,7 +395,7 @@ def test_whatever_is_written_ends_soon_in_a_patch_or_in_findings(tmp_path: Path)
     assert patches > 20
 
 
-HASHED = """
+RENDER_SCRIPT = """
 import sys; sys.path.insert(0, sys.argv[1])
 from pathlib import Path
 from tests.machineconfig.stacks import rendered, stack
@@ -407,10 +403,10 @@ print([patch.text for patch in rendered(stack(data={"a": {"z": 1, "b": [2]}}), "
 """
 
 
-def test_the_same_bytes_come_out_in_every_run(tmp_path: Path) -> None:
+def test_output_is_independent_of_the_hash_seed(tmp_path: Path) -> None:
     template = "a: {{ cluster.data | flow }}\nb: {{ cluster.nodes | map(attribute='name') | list | flow }}\n"
     write(tmp_path, {"all/10-a.yaml.j2": template})
-    command = [sys.executable, "-c", HASHED, str(Path(__file__).parents[3]), str(tmp_path)]
+    command = [sys.executable, "-c", RENDER_SCRIPT, str(Path(__file__).parents[3]), str(tmp_path)]
     runs = {
         subprocess.run(command, env={**os.environ, "PYTHONHASHSEED": seed}, check=True, capture_output=True).stdout
         for seed in ("0", "1", "2")
@@ -418,7 +414,7 @@ def test_the_same_bytes_come_out_in_every_run(tmp_path: Path) -> None:
     assert len(runs) == 1
 
 
-def test_a_set_is_sorted_wherever_it_is_looked_at() -> None:
+def test_sets_are_always_iterated_in_sorted_order() -> None:
     names = {f"n{number}" for number in range(50)}
     assert flow(names) == flow(sorted(names))
     text = (

@@ -1,4 +1,4 @@
-"""What a template does not find is said in the template's own words."""
+"""An undefined name is reported in the template's own terms, not in Python's."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ import pytest
 from tests.machineconfig.stacks import RenderingError, render_node, stack, write
 
 
-def said(folder: Path, expression: str) -> tuple[str, str]:
+def message_and_hint(folder: Path, expression: str) -> tuple[str, str]:
     topology = stack()
     node = topology.node("cp1")
     write(folder, {"all/10-a.yaml.j2": f"a: 1\nb: {expression}\n"})
@@ -21,31 +21,35 @@ def said(folder: Path, expression: str) -> tuple[str, str]:
 @pytest.mark.parametrize(
     ("expression", "message", "cure"),
     [
-        ("{{ node.data.rack }}", "node.data has no rack", "give it in the stack file (data: {rack: ...} of the node)"),
+        ("{{ node.data.rack }}", "node.data has no rack", "set it in the stack file (data: {rack: ...} on the node)"),
         (
             "{{ node.data['rack'] }}",
             "node.data has no rack",
-            "give it in the stack file (data: {rack: ...} of the node)",
+            "set it in the stack file (data: {rack: ...} on the node)",
+        ),
+        ("{{ cluster.data.rack }}", "cluster.data has no rack", "set it in the stack file (data: {rack: ...} on the c"),
+        (
+            "{{ cluster.nam }}",
+            'cluster has no nam (did you mean "name"?)',
+            "available: allow_scheduling_on_control_planes, api_",
         ),
         (
-            "{{ cluster.data.rack }}",
-            "cluster.data has no rack",
-            "give it in the stack file (data: {rack: ...} of the c",
+            "{{ facts.adressing }}",
+            'facts has no adressing (did you mean "addressing"?)',
+            "available: address_with_prefix, ",
         ),
-        ("{{ cluster.nam }}", "cluster has no nam (near it: name)", "it has allow_scheduling_on_control_planes, api_"),
-        ("{{ facts.adressing }}", "facts has no adressing (near it: addressing)", "it has address_with_prefix, "),
-        ("{% set d = node.data %}{{ d.rack }}", "d has no rack", "it has "),
-        ("{{ (node.data).rack }}", "a map has no rack", "it has "),
-        ("{{ node.data.rack }}{{ cluster.data.rack }}", "a map has no rack", "it has "),
-        ("{{ rack }}", "rack is not defined", "a template knows node, cluster, facts, secret, include"),
+        ("{% set d = node.data %}{{ d.rack }}", "d has no rack", "it is empty"),
+        ("{{ (node.data).rack }}", "a map has no rack", "it is empty"),
+        ("{{ node.data.rack }}{{ cluster.data.rack }}", "a map has no rack", "it is empty"),
+        ("{{ rack }}", "rack is not defined", "available names: node, cluster, facts, secret, include"),
     ],
 )
-def test_a_name_that_is_not_there(expression: str, message: str, cure: str, tmp_path: Path) -> None:
-    found = said(tmp_path, expression)
-    assert found[0] == message
-    assert found[1].startswith(cure)
+def test_undefined_name_reports_its_owner_and_a_hint(expression: str, message: str, cure: str, tmp_path: Path) -> None:
+    reported = message_and_hint(tmp_path, expression)
+    assert reported[0] == message
+    assert reported[1].startswith(cure)
 
 
-def test_no_cure_names_what_every_model_can_do(tmp_path: Path) -> None:
-    assert "model_" not in said(tmp_path, "{{ cluster.xyz }}")[1]
-    assert "copy" not in said(tmp_path, "{{ node.xyz }}")[1]
+def test_hint_omits_pydantic_methods(tmp_path: Path) -> None:
+    assert "model_" not in message_and_hint(tmp_path, "{{ cluster.xyz }}")[1]
+    assert "copy" not in message_and_hint(tmp_path, "{{ node.xyz }}")[1]

@@ -1,4 +1,4 @@
-"""What a preview refuses of a stack that takes over a kubeadm cluster, which nobody has asked yet."""
+"""The checks of a kubeadm migration that run in a preview, without access to the cluster."""
 
 import shutil
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.topology.stacks import valid
 
 
 def refused(**changes: Any) -> tuple[str, ...]:
-    """The faults of a stack that takes over a cluster, with other parts; None takes one out."""
+    """Return the errors of a migration stack with some sections replaced. None removes a section."""
     stack = valid("kubeadm-to-talos-1.14") | changes
     try:
         make_plan({key: value for key, value in stack.items() if value is not None}, patches=PATCHES)
@@ -25,7 +25,7 @@ def running(kubernetes: str, talos: str = "v1.14.1") -> dict[str, str]:
     return {"talos": talos, "kubernetes": kubernetes, "contract": "v1.13"}
 
 
-def test_an_etcd_that_skips_a_minor_version_is_refused() -> None:
+def test_etcd_that_skips_a_minor_version_is_rejected() -> None:
     assert refused(versions=running("v1.33.5")) == (
         "versions.talos: v1.14.1 has etcd v3.7, which skips a minor version after the v3.5 that runs: kubeadm's with"
         " Kubernetes v1.33.5; take Talos v1.13 for the move, or waive this where another etcd runs [kubeadm-etcd]",
@@ -33,7 +33,7 @@ def test_an_etcd_that_skips_a_minor_version_is_refused() -> None:
     assert refused(versions=running("v1.34.1")) == ()
 
 
-def test_a_patch_may_name_another_etcd_for_the_control_planes(tmp_path: Path) -> None:
+def test_patch_may_override_the_etcd_image(tmp_path: Path) -> None:
     patches = shutil.copytree(PATCHES, tmp_path / "patches")
     (patches / "controlplane/70-etcd.yaml").write_text(
         "cluster: {etcd: {image: gcr.io/etcd-development/etcd:v3.6.5}}\n"
@@ -42,10 +42,10 @@ def test_a_patch_may_name_another_etcd_for_the_control_planes(tmp_path: Path) ->
     assert make_plan(stack, patches=patches)
 
 
-def test_a_move_without_a_place_for_a_snapshot_is_refused() -> None:
+def test_migration_without_a_backup_is_rejected() -> None:
     assert refused(backup=None) == (
-        "backup: is missing, and without a snapshot of etcd nothing brings the cluster back; write it as `talos-stacks"
-        " etcd key` says, or waive this where you keep your own [kubeadm-snapshot]",
+        "backup: is missing, and without an etcd snapshot a failed migration cannot be recovered; add it as"
+        " `talos-stacks etcd key` shows, or waive this check if you take your own snapshots [kubeadm-snapshot]",
     )
 
 
@@ -53,5 +53,5 @@ def test_a_move_without_a_place_for_a_snapshot_is_refused() -> None:
     ("check", "changes"),
     [("kubeadm-etcd", {"versions": running("v1.33.5")}), ("kubeadm-snapshot", {"backup": None})],
 )
-def test_both_can_be_waived_with_a_reason(check: str, changes: dict[str, Any]) -> None:
+def test_migration_checks_can_be_waived(check: str, changes: dict[str, Any]) -> None:
     assert refused(**changes, waivers=[{"check": check, "reason": "seen to by hand"}]) == ()

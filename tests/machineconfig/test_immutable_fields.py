@@ -1,4 +1,4 @@
-"""What a living machine does not read again."""
+"""Changes to fields that a running node does not read again."""
 
 from typing import Any
 
@@ -31,7 +31,7 @@ def configuration(*texts: str, node: str = "cp1", **changes: Any) -> str:
     return generate_configuration(arguments(topology, topology.node(node), patches, placeholder_bundle()))
 
 
-def said(old: str, new: str) -> list[str]:
+def changed_paths(old: str, new: str) -> list[str]:
     return [field.path for field in changed_bootstrap_fields(old, new)]
 
 
@@ -63,12 +63,12 @@ def said(old: str, new: str) -> list[str]:
         (DATA, VOLUME % "", "UserVolumeConfig/data:encryption"),
     ],
 )
-def test_a_field_that_is_read_once_is_named_when_it_changes(old: str, new: str, path: str) -> None:
-    assert said(configuration(f"{old}\n"), configuration(f"{new}\n")) == [path]
+def test_changed_read_once_field_is_reported(old: str, new: str, path: str) -> None:
+    assert changed_paths(configuration(f"{old}\n"), configuration(f"{new}\n")) == [path]
 
 
-def test_nothing_is_said_where_nothing_changed() -> None:
-    assert said(configuration(), configuration()) == []
+def test_unchanged_config_reports_nothing() -> None:
+    assert changed_paths(configuration(), configuration()) == []
 
 
 @pytest.mark.parametrize(
@@ -89,30 +89,30 @@ def test_nothing_is_said_where_nothing_changed() -> None:
         ("", f"{CACHE}---\n{STATE.replace('STATE', 'IMAGECACHE')}"),
     ],
 )
-def test_what_a_living_machine_takes_is_not_named(old: str, new: str) -> None:
-    assert said(configuration(f"{old}\n"), configuration(f"{new}\n")) == []
+def test_live_changes_are_not_reported(old: str, new: str) -> None:
+    assert changed_paths(configuration(f"{old}\n"), configuration(f"{new}\n")) == []
 
 
-def test_a_line_says_what_will_not_happen_and_shows_no_value() -> None:
+def test_message_explains_the_consequence_without_values() -> None:
     new = configuration("cluster: {clusterName: hunter2}\n")
     (field,) = changed_bootstrap_fields(new, new.replace("hunter2", "hunter3"))
     assert str(field) == "cluster.clusterName has changed: existing kubeconfigs and talosconfigs keep the old name"
 
 
-def test_encryption_says_the_wipe_that_it_takes_and_keys_that_one_must_stay() -> None:
+def test_encryption_changes_explain_wipe_and_key_rules() -> None:
     (wipe,) = changed_bootstrap_fields(configuration(), configuration(STATE))
     assert str(wipe).endswith("this needs a wipe: talosctl reset --system-labels-to-wipe STATE")
     new = STATE.replace("nodeID: {}", "static: {passphrase: hunter2}")
     (keys,) = changed_bootstrap_fields(configuration(STATE), configuration(new))
-    assert str(keys).endswith("one of the old must stay") and "hunter2" not in str(keys)
+    assert str(keys).endswith("one of the old keys must stay") and "hunter2" not in str(keys)
 
 
-def test_a_text_that_is_no_configuration_says_nothing() -> None:
-    assert said("a: [", configuration()) == []
+def test_invalid_config_reports_nothing() -> None:
+    assert changed_paths("a: [", configuration()) == []
 
 
-def test_a_changed_domain_says_what_becomes_of_names_in_pods() -> None:
-    """Kubelets hand the new domain to pods that start, and the manifest of CoreDNS follows."""
+def test_changed_dns_domain_asks_to_restart_pods() -> None:
+    """Kubelets give the new domain to new pods, and the CoreDNS manifest follows."""
     new = configuration("cluster: {network: {dnsDomain: b.example}}")
     (field,) = changed_bootstrap_fields(configuration(), new)
-    assert str(field).endswith("for which CoreDNS does not answer any more: restart all pods after the run")
+    assert str(field).endswith("which CoreDNS no longer serves; restart all pods after the update")
