@@ -282,7 +282,7 @@ without:
 
 # Keys that these stacks cannot have, or have only one value for.
 elsewhere:
-  nodes.*.adopt: decides how a machine begins; see test_adopting.py
+  nodes.*.adopt: decides how a machine begins; see test_imports.py
   nodes.*.adopt.address: the same
   nodes.*.adopt.id: the same
   nodes.*.adopt.privateNic: the same

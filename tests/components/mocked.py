@@ -1,4 +1,4 @@
-"""The whole program in Pulumi's mocks: what it registers, without an engine, a provider or a machine."""
+"""Run a Pulumi program against Pulumi's mocks, without an engine, providers or machines."""
 
 import asyncio
 import base64
@@ -16,7 +16,7 @@ from pulumi.runtime.stack import run_pulumi_func
 
 from components.stack import assemble
 from components.state.deployed import SECRET
-from talos_stacks.lifecycle.rotation import generate as authorities
+from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import to_properties
 from tests.topology.test_foundation import TOLD
@@ -40,11 +40,11 @@ def registered(
     secrets: Mapping[str, str] | None = None,
     outputs: Callable[[str, str], Inputs] = lambda kind, name: {},
 ) -> dict[tuple[str, str], Inputs]:
-    """Assemble a cluster, a foundation or both; return the inputs of every resource by its type, as `Server`, and name.
+    """Run the standard program and return each resource's inputs by kind (such as ``Server``) and name.
 
-    `secrets` are in the stack's configuration, `outputs` are those of a platform's own resources, by type and name.
+    ``secrets`` are added to the stack config. ``outputs`` returns extra outputs for a resource's kind and name.
     """
-    return _assembled({"cluster": cluster, "foundation": foundation}, secrets, outputs).registered
+    return _run_stack({"cluster": cluster, "foundation": foundation}, secrets, outputs).registered
 
 
 def requests(
@@ -54,40 +54,59 @@ def requests(
     secrets: Mapping[str, str] | None = None,
     preview: bool = False,
 ) -> dict[tuple[str, str], Request]:
-    """Assemble the same; return what the engine is asked for each resource, with its options, by type and name.
+    """Run the standard program and return each registration request, which includes the options, by kind and name.
 
-    A ``preview`` is ten times as fast: it serves nothing.
+    A ``preview`` is ten times as fast, because it starts no servers.
     """
     parts = {"cluster": cluster, "foundation": foundation}
-    return _assembled(parts, secrets, lambda kind, name: {}, preview=preview).requests
+    return _run_stack(parts, secrets, lambda kind, name: {}, preview=preview).requests
 
 
-def _assembled(
+def _run_stack(
     parts: Mapping[str, Mapping[str, Any] | None],
     secrets: Mapping[str, str] | None,
     outputs: Callable[[str, str], Inputs],
     *,
     preview: bool = False,
-) -> "_Monitor":
-    monitor = _Monitor(outputs)
-    given = {f"talos-stacks:{key}": value for key, value in (secrets or {}).items()}
-    there = {key: part for key, part in parts.items() if part is not None}
-    config = {f"talos-stacks:{key}": json.dumps(part) for key, part in there.items()} | given
+) -> "Mocks":
+    present = {key: part for key, part in parts.items() if part is not None}
+    return run_program(
+        _assemble,
+        config={f"talos-stacks:{key}": part for key, part in present.items()},
+        secrets={f"talos-stacks:{key}": value for key, value in (secrets or {}).items()},
+        outputs=outputs,
+        stack=str(next(iter(present.values()))["name"]),
+        preview=preview,
+    )
+
+
+def run_program(
+    program: Callable[[], Any],
+    *,
+    config: Mapping[str, Any] | None = None,
+    secrets: Mapping[str, str] | None = None,
+    outputs: Callable[[str, str], Inputs] = lambda kind, name: {},
+    project: str = "talos-stacks",
+    stack: str = "lab",
+    preview: bool = False,
+) -> "Mocks":
+    """Run any program. The keys of ``config`` and ``secrets`` include their namespace."""
+    monitor = Mocks(outputs)
+    values = {key: json.dumps(value) for key, value in (config or {}).items()} | dict(secrets or {})
     before = settings.SETTINGS
 
     async def run() -> None:
-        stack = str(next(iter(there.values()))["name"])
         pulumi.runtime.set_mocks(
-            monitor, project="talos-stacks", stack=stack, preview=preview, monitor=_Recording(monitor)
+            monitor, project=project, stack=stack, preview=preview, monitor=_RecordingMonitor(monitor)
         )
         features = (f"RESOURCE_MONITOR_FEATURE_{feature}" for feature in _FEATURES)
         settings.SETTINGS.monitor_features |= {getattr(resource_pb2, name) for name in features}
-        pulumi.runtime.set_all_config(config, list(given))
-        await run_pulumi_func(_assemble)
+        pulumi.runtime.set_all_config(values, list(secrets or ()))
+        await run_pulumi_func(program)
 
     try:
         with (
-            patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # no test asks the real one
+            patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
             patch("components.rollout.hooks.Rollout._look", AsyncMock(return_value=None)),  # no control plane answers
         ):
             asyncio.run(run())
@@ -102,8 +121,8 @@ async def _assemble() -> None:
     await pulumi.Output.all(*outputs.values()).future()
 
 
-class _Monitor(mocks.Mocks):
-    """Answers for the Talos provider, for the stack of a foundation, and for a platform with `outputs`."""
+class Mocks(mocks.Mocks):
+    """Fakes the outputs of the Talos provider and of a foundation stack, and takes all others from ``outputs``."""
 
     def __init__(self, outputs: Callable[[str, str], Inputs]) -> None:
         self.registered: dict[tuple[str, str], Inputs] = {}
@@ -113,37 +132,37 @@ class _Monitor(mocks.Mocks):
     def new_resource(self, args: mocks.MockResourceArgs) -> tuple[str | None, dict[Any, Any]]:
         kind = args.typ.rpartition(":")[2]
         self.registered[kind, args.name] = args.inputs
-        made: dict[str, Any] = {"state": "available"} if kind == "Image" else {}
-        made |= {**args.inputs, **self._outputs(kind, args.name)}
+        state: dict[str, Any] = {"state": "available"} if kind == "Image" else {}
+        state |= {**args.inputs, **self._outputs(kind, args.name)}
         if kind == "Secrets":
-            made |= _machine_secrets()
+            state |= _machine_secrets()
         if kind == "Schematic":
-            return hashlib.sha256(args.inputs["schematic"].encode()).hexdigest(), made
+            return hashlib.sha256(args.inputs["schematic"].encode()).hexdigest(), state
         if kind == "RotatedSecrets":
-            made |= authorities.made({}, plain(args.inputs))
+            state |= generate.made({}, plain(args.inputs))
         if kind == "Kubeconfig":
-            made["kubeconfigRaw"] = KUBECONFIG
+            state["kubeconfigRaw"] = KUBECONFIG
         if kind == "StackReference":
-            made |= {"outputs": {"foundation": TOLD}, "secretOutputNames": []}
-        return f"{args.name}-id", made
+            state |= {"outputs": {"foundation": TOLD}, "secretOutputNames": []}
+        return f"{args.name}-id", state
 
     def call(self, args: mocks.MockCallArgs) -> tuple[dict[Any, Any], list[tuple[str, str]]]:
         return {"machineConfiguration": "machine: {}", "talosConfig": "context: mocked"}, []
 
 
-class _Recording(mocks.MockMonitor):
-    """Keeps what the SDK asks the engine for: Pulumi's own keeps no options."""
+class _RecordingMonitor(mocks.MockMonitor):
+    """Records the registration requests, because Pulumi's mocks drop the resource options."""
 
-    def RegisterResource(self, request: Request) -> Any:  # noqa: N802 - the name of the call
-        monitor = cast(_Monitor, self.mocks)
+    def RegisterResource(self, request: Request) -> Any:  # noqa: N802 - the gRPC method name
+        monitor = cast(Mocks, self.mocks)
         monitor.requests[request.type.rpartition(":")[2], request.name] = request
         return super().RegisterResource(request)  # type: ignore[no-untyped-call]
 
 
 def plain(value: Any) -> Any:
-    """Return inputs as the provider has them: without the envelopes of secrets, whole numbers as int."""
+    """Return inputs as a provider sees them: with secrets unwrapped, and numbers as int."""
     if isinstance(value, Mapping):
-        return plain(value["value"]) if SECRET in value else {key: plain(each) for key, each in value.items()}
+        return plain(value["value"]) if SECRET in value else {key: plain(item) for key, item in value.items()}
     return int(value) if isinstance(value, float) else value
 
 

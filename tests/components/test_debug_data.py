@@ -8,18 +8,16 @@ from tests.components.test_options import cluster
 
 
 @pytest.fixture(autouse=True)
-def _put_back(monkeypatch: pytest.MonkeyPatch) -> None:
+def _restore_sdk(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pulumi.log, "debug", pulumi.log.debug)
     monkeypatch.setattr(resource, "_get_stack_trace", resource._get_stack_trace)
 
 
-@pytest.mark.parametrize(("asked_for", "kept"), [("", False), ("1", True)])
-def test_debug_lines_and_stack_traces_are_sent_where_somebody_asks(
-    monkeypatch: pytest.MonkeyPatch, asked_for: str, kept: bool
-) -> None:
+@pytest.mark.parametrize(("variable", "is_sent"), [("", False), ("1", True)])
+def test_debug_logs_and_stack_traces_are_opt_in(monkeypatch: pytest.MonkeyPatch, variable: str, is_sent: bool) -> None:
     debug = pulumi.log.debug
-    monkeypatch.setenv(DEBUG_VARIABLE, asked_for)
+    monkeypatch.setenv(DEBUG_VARIABLE, variable)
     disable_debug_data()
-    assert (pulumi.log.debug is debug) is kept
+    assert (pulumi.log.debug is debug) is is_sent
     sent = requests(cluster("lab")).values()
-    assert sent and all(bool(request.stackTrace.frames) is kept for request in sent)
+    assert sent and all(bool(request.stackTrace.frames) is is_sent for request in sent)

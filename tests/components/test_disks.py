@@ -1,4 +1,4 @@
-"""A disk that is there does not shrink, whatever platform it is on: a preview refuses that, before anything changes."""
+"""Shrinking an existing disk is rejected on every platform."""
 
 from collections.abc import Callable
 from typing import Any
@@ -10,7 +10,7 @@ from components.nodes import PLATFORMS
 from components.nodes.disks import too_small
 from talos_stacks.topology import load
 from tests.components.mocked import requests
-from tests.components.test_adopting import SECRETS
+from tests.components.test_imports import SECRETS
 from tests.e2e.support.small import small
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
@@ -26,53 +26,54 @@ SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
         "volumes.local.size": lambda size: {"volumes": {"local": {"size": size}}},
     },
 }
-"""By platform the sizes that a worker has, and how it gets them."""
+"""By platform and stack file key, a function that returns the node settings for a disk size."""
 
 
-def with_worker(kind: str, own: dict[str, Any]) -> Any:
-    found = small(kind)
-    found["nodes"][1] |= own
-    return found
+def with_worker(kind: str, settings: dict[str, Any]) -> Any:
+    cluster = small(kind)
+    cluster["nodes"][1] |= settings
+    return cluster
 
 
 def state(cluster: Any) -> list[dict[str, Any]]:
-    """What the engine has on record of all resources."""
+    """Return the Pulumi state after deploying a cluster."""
     return [
         {
-            "type": each.type,
-            "urn": f"urn:pulumi:small::x::{each.type}::{each.name}",
-            "outputs": MessageToDict(each.object),
+            "type": request.type,
+            "urn": f"urn:pulumi:small::x::{request.type}::{request.name}",
+            "outputs": MessageToDict(request.object),
         }
-        for each in requests(cluster, secrets=SECRETS, preview=True).values()
+        for request in requests(cluster, secrets=SECRETS, preview=True).values()
     ]
 
 
-def refused(kind: str, cluster: Any, known: list[dict[str, Any]]) -> list[str]:
-    return [str(each) for each in too_small(PLATFORMS[kind](), load(cluster), known)]
+def shrink_errors(kind: str, cluster: Any, deployed: list[dict[str, Any]]) -> list[str]:
+    return [str(finding) for finding in too_small(PLATFORMS[kind](), load(cluster), deployed)]
 
 
-def test_every_platform_is_looked_at() -> None:
+def test_sizes_cover_every_platform() -> None:
     assert SIZES.keys() == PLATFORMS.keys()
 
 
 @pytest.mark.parametrize(("kind", "key"), [(kind, key) for kind, keys in SIZES.items() for key in keys])
-def test_a_smaller_disk_is_refused_and_a_larger_one_is_not(kind: str, key: str) -> None:
+def test_disk_can_grow_but_not_shrink(kind: str, key: str) -> None:
     sized = SIZES[kind][key]
-    known = state(with_worker(kind, sized(100)))
-    (line,) = refused(kind, with_worker(kind, sized(60)), known)
+    deployed = state(with_worker(kind, sized(100)))
+    (line,) = shrink_errors(kind, with_worker(kind, sized(60)), deployed)
     assert line.startswith(
-        f"nodes[1].{key}: 60 is less than small-worker has there (100): a disk can only grow; put 100"
+        f"nodes[1].{key}: 60 is less than the current size on small-worker (100), and a disk can only grow; set it"
+        " back to 100"
     )
     for allowed in (sized(100), sized(200)):
-        assert not refused(kind, with_worker(kind, allowed), known)
+        assert not shrink_errors(kind, with_worker(kind, allowed), deployed)
 
 
-def test_a_size_for_all_machines_is_refused_where_it_is_written() -> None:
-    known = state(with_worker("scaleway", {"rootVolume": {"size": 30}}))
-    (line,) = refused("scaleway", small("scaleway"), known)
-    assert line.startswith("platform.rootVolume.size: 20 is less than small-worker has there (30)")
+def test_platform_wide_size_is_reported_at_its_key() -> None:
+    deployed = state(with_worker("scaleway", {"rootVolume": {"size": 30}}))
+    (line,) = shrink_errors("scaleway", small("scaleway"), deployed)
+    assert line.startswith("platform.rootVolume.size: 20 is less than the current size on small-worker (30)")
 
 
-def test_another_vm_may_have_smaller_disks() -> None:
-    known = state(with_worker("proxmox", {"diskSize": 100}))
-    assert not refused("proxmox", with_worker("proxmox", {"diskSize": 60, "vmId": 900}), known)
+def test_replacement_vm_may_have_smaller_disks() -> None:
+    deployed = state(with_worker("proxmox", {"diskSize": 100}))
+    assert not shrink_errors("proxmox", with_worker("proxmox", {"diskSize": 60, "vmId": 900}), deployed)

@@ -1,4 +1,4 @@
-"""A Pulumi version below the minimum is refused before anything is planned."""
+"""A Pulumi CLI below the minimum version is rejected before anything is planned."""
 
 import re
 from importlib.metadata import version
@@ -15,19 +15,19 @@ from tests.checkout import ROOT
 
 
 class Engine:
-    """Answers as an engine of some version does."""
+    """A fake engine that fails the version check with ``error``, if there is one."""
 
-    def __init__(self, refusal: grpc.RpcError | None = None) -> None:
-        self.refusal = refusal
-        self.asked = ""
+    def __init__(self, error: grpc.RpcError | None = None) -> None:
+        self.error = error
+        self.requested_range = ""
 
     def RequirePulumiVersion(self, request: engine_pb2.RequirePulumiVersionRequest) -> None:  # noqa: N802
-        self.asked = request.pulumi_version_range
-        if self.refusal:
-            raise self.refusal
+        self.requested_range = request.pulumi_version_range
+        if self.error:
+            raise self.error
 
 
-class Refusal(grpc.RpcError):
+class FakeRpcError(grpc.RpcError):
     def __init__(self, code: grpc.StatusCode, details: str) -> None:
         self._code, self._details = code, details
 
@@ -38,36 +38,39 @@ class Refusal(grpc.RpcError):
         return self._details
 
 
-def under(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+def check_version(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pulumi.runtime.settings.get_engine", lambda: engine)
     require_pulumi_version()
 
 
-def test_an_engine_that_fits_is_taken(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_supported_pulumi_version_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
     engine = Engine()
-    under(engine, monkeypatch)
-    assert engine.asked == REQUIRED_VERSION
+    check_version(engine, monkeypatch)
+    assert engine.requested_range == REQUIRED_VERSION
 
 
 @pytest.mark.parametrize(
-    ("refusal", "reason"),
+    ("error", "reason"),
     [
-        (Refusal(grpc.StatusCode.UNKNOWN, "Pulumi CLI version 3.237.0 does not satisfy the version range"), "3.237.0"),
-        (Refusal(grpc.StatusCode.UNIMPLEMENTED, ""), "does not support the `RequirePulumiVersion` RPC"),
+        (
+            FakeRpcError(grpc.StatusCode.UNKNOWN, "Pulumi CLI version 3.237.0 does not satisfy the version range"),
+            "3.237.0",
+        ),
+        (FakeRpcError(grpc.StatusCode.UNIMPLEMENTED, ""), "does not support the `RequirePulumiVersion` RPC"),
     ],
-    ids=["too old", "too old to be asked"],
+    ids=["too old", "without the version check"],
 )
-def test_one_that_is_too_old_is_refused_with_the_cure(
-    refusal: grpc.RpcError, reason: str, monkeypatch: pytest.MonkeyPatch
+def test_old_pulumi_version_is_rejected_with_hint(
+    error: grpc.RpcError, reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with pytest.raises(pulumi.RunError) as caught:
-        under(Engine(refusal), monkeypatch)
+        check_version(Engine(error), monkeypatch)
     assert reason in str(caught.value)
     assert "uses state migrations" in str(caught.value)
     assert str(caught.value).endswith("; upgrade pulumi, or run `.venv/bin/talos-stacks-pulumi` instead")
 
 
-def test_every_place_has_the_same_minimum_version() -> None:
+def test_minimum_version_is_the_same_everywhere() -> None:
     minimum = dotted(PULUMI.oldest)
     assert f">={minimum}" == REQUIRED_VERSION
     for project in ("Pulumi.yaml", "talos_stacks/cli/new/project/Pulumi.yaml"):
@@ -75,5 +78,5 @@ def test_every_place_has_the_same_minimum_version() -> None:
     assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs/operations.md").read_text()) == [minimum]
 
 
-def test_the_minimum_version_is_not_older_than_the_sdk():
+def test_minimum_version_is_not_older_than_sdk():
     assert tuple(map(int, version("pulumi").split("."))) <= PULUMI.oldest

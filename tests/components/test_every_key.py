@@ -1,4 +1,4 @@
-"""Every key of a stack file: another value of it changes something of a living cluster, or is said to do nothing."""
+"""Changing any stack file key either changes a running cluster or produces a message."""
 
 import copy
 import itertools
@@ -24,49 +24,49 @@ from talos_stacks.topology.schema import stack_schema
 from tests.components.changes.test_analysis import PARENT, ROOT, state
 from tests.components.mocked import requests
 
-_GIVEN = yaml.safe_load(Path(__file__).with_name("every_key.yaml").read_text())
+_CASES_FILE = yaml.safe_load(Path(__file__).with_name("every_key.yaml").read_text())
 _SCHEMA = stack_schema()
-SILENT: Mapping[str, str] = _GIVEN["silent"]
-"""Keys that have no word and no change, each with the reason."""
-Place = tuple[str | int, ...]
+SILENT: Mapping[str, str] = _CASES_FILE["silent"]
+"""The keys whose change has no effect and produces no message, each with the reason."""
+Location = tuple[str | int, ...]
 
 
-def given(kind: str, part: str) -> dict[str, Any]:
-    """What the file says for all platforms, and for one of them."""
-    return {**_GIVEN[part], **_GIVEN["platforms"][kind].get(part, {})}
+def section(kind: str, part: str) -> dict[str, Any]:
+    """Return a section of every_key.yaml, merged with the platform's own."""
+    return {**_CASES_FILE[part], **_CASES_FILE["platforms"][kind].get(part, {})}
 
 
 def stack(kind: str) -> Any:
-    """The cluster that has every key, on a platform."""
-    own, cluster = copy.deepcopy(_GIVEN["platforms"][kind]), copy.deepcopy(_GIVEN["stack"])
-    cluster["platform"] = {"kind": kind, **own["platform"]}
-    cluster["network"] |= own.get("network", {})
-    cluster["zones"] = own.get("zones", cluster["zones"])
+    """Return a cluster that sets every key of a platform."""
+    platform, cluster = copy.deepcopy(_CASES_FILE["platforms"][kind]), copy.deepcopy(_CASES_FILE["stack"])
+    cluster["platform"] = {"kind": kind, **platform["platform"]}
+    cluster["network"] |= platform.get("network", {})
+    cluster["zones"] = platform.get("zones", cluster["zones"])
     for node in cluster["nodes"]:
-        node |= copy.deepcopy(own["node"] | (own["worker"] if node["role"] == "worker" else {}))
+        node |= copy.deepcopy(platform["node"] | (platform["worker"] if node["role"] == "worker" else {}))
     return cluster
 
 
-def keys_of(schema: Any, around: tuple[str, ...] = ()) -> Iterator[str]:
-    """Yield every key that holds a value of its own, with `*` for an entry of a list or a name of one's own.
+def keys_of(schema: Any, parents: tuple[str, ...] = ()) -> Iterator[str]:
+    """Yield the path of every leaf key, with ``*`` for a list item or a user-defined name.
 
-    ``around`` are the definitions that this one is in: data of one's own may hold such data again.
+    ``parents`` holds the enclosing definitions, because user-defined data is recursive.
     """
     if not isinstance(schema, dict):
         return
     name = schema.get("$ref", "").rpartition("/")[2]
-    if name and name not in around:
-        yield from keys_of(_SCHEMA["$defs"][name], (*around, name))
-    for key, each in schema.get("properties", {}).items():
-        yield from [f"{key}.{inner}" for inner in keys_of(each, around)] or [key]
-    for each in (
+    if name and name not in parents:
+        yield from keys_of(_SCHEMA["$defs"][name], (*parents, name))
+    for key, child in schema.get("properties", {}).items():
+        yield from [f"{key}.{inner}" for inner in keys_of(child, parents)] or [key]
+    for child in (
         schema.get("items"),
         schema.get("additionalProperties"),
         *schema.get("patternProperties", {}).values(),
     ):
-        yield from (f"*.{inner}" for inner in keys_of(each, around))
-    for each in itertools.chain(*(schema.get(word, ()) for word in ("anyOf", "allOf", "oneOf"))):
-        yield from keys_of(each, around)
+        yield from (f"*.{inner}" for inner in keys_of(child, parents))
+    for child in itertools.chain(*(schema.get(keyword, ()) for keyword in ("anyOf", "allOf", "oneOf"))):
+        yield from keys_of(child, parents)
 
 
 @cache
@@ -74,46 +74,46 @@ def keys(kind: str) -> frozenset[str]:
     return frozenset(keys_of(_SCHEMA["$defs"][kind]))
 
 
-def places(kind: str) -> dict[str, Place]:
-    """Return where the cluster has a value for each key, the last place of several."""
-    found: dict[str, Place] = {}
+def locations(kind: str) -> dict[str, Location]:
+    """Return the location of each key in the cluster. If a key occurs several times, the last one wins."""
+    result: dict[str, Location] = {}
 
-    def look(value: Any, key: str, place: Place) -> None:
+    def visit(value: Any, key: str, location: Location) -> None:
         if key in keys(kind):
-            found[key] = place
+            result[key] = location
         elif isinstance(value, list):
-            for index, each in enumerate(value):
-                look(each, f"{key}.*", (*place, index))
+            for index, child in enumerate(value):
+                visit(child, f"{key}.*", (*location, index))
         elif isinstance(value, dict):
-            for name, each in value.items():
+            for name, child in value.items():
                 inner = f"{key}.{name}".lstrip(".")
-                known = any(f"{each}.".startswith(f"{inner}.") for each in keys(kind))
-                look(each, inner if known else f"{key}.*", (*place, name))
+                is_schema_key = any(f"{child}.".startswith(f"{inner}.") for child in keys(kind))
+                visit(child, inner if is_schema_key else f"{key}.*", (*location, name))
 
-    look(stack(kind), "", ())
-    return found
+    visit(stack(kind), "", ())
+    return result
 
 
 def edited(kind: str, key: str) -> Any:
-    """The cluster with another value of a key."""
+    """Return the cluster with one key changed."""
     cluster = stack(kind)
-    if key in given(kind, "instead"):
-        return cluster | given(kind, "instead")[key]
-    *around, last = places(kind)[key]
-    within = cluster
-    for step in around:
-        within = within[step]
-    within.pop(_GIVEN["without"].get(key), None)
-    if key in given(kind, "edits"):
-        within[last] = given(kind, "edits")[key]
-    elif isinstance(within[last], bool):
-        within[last] = not within[last]
-    elif isinstance(within[last], int):
-        within[last] += 1
-    elif isinstance(within[last], list) and len(within[last]) > 1:
-        within[last].pop()
+    if key in section(kind, "instead"):
+        return cluster | section(kind, "instead")[key]
+    *parents, last = locations(kind)[key]
+    container = cluster
+    for step in parents:
+        container = container[step]
+    container.pop(_CASES_FILE["without"].get(key), None)
+    if key in section(kind, "edits"):
+        container[last] = section(kind, "edits")[key]
+    elif isinstance(container[last], bool):
+        container[last] = not container[last]
+    elif isinstance(container[last], int):
+        container[last] += 1
+    elif isinstance(container[last], list) and len(container[last]) > 1:
+        container[last].pop()
     else:
-        del within[last]
+        del container[last]
     return cluster
 
 
@@ -122,83 +122,84 @@ def planned(cluster: Any) -> Plan:
 
 
 @cache
-def living(kind: str) -> tuple[Plan, list[dict[str, Any]]]:
+def deployed(kind: str) -> tuple[Plan, list[dict[str, Any]]]:
     plan = planned(stack(kind))
-    found = state(plan)
-    found[0]["outputs"]["recoverFrom"] = "one.db.age"
-    return plan, found
+    result = state(plan)
+    result[0]["outputs"]["recoverFrom"] = "one.db.age"
+    return plan, result
 
 
 @cache
-def assembled(kind: str) -> Any:
+def original_resources(kind: str) -> Any:
     return resources(stack(kind))
 
 
 def resources(cluster: Any) -> Any:
-    """What the engine compares: the inputs of each resource without those that it is told to ignore."""
+    """Return what Pulumi diffs: the inputs of each resource, without the ignored ones."""
     cluster = {key: value for key, value in cluster.items() if key not in ("bootstrap", "secrets")}  # they read files
     secrets = dict.fromkeys(("gitopsKey", "diskPassphrase", *KINDS[cluster["platform"]["kind"]].secrets), "key")
-    asked = requests(cluster, secrets=secrets, preview=True)
-    found = {}
-    for key, request in asked.items():
+    registrations = requests(cluster, secrets=secrets, preview=True)
+    result = {}
+    for key, request in registrations.items():
         inputs: Any = MessageToDict(request.object)
         for ignored in request.ignoreChanges:
             steps: list[Any] = [int(step) if step.isdigit() else step for step in re.findall(r"\w+", ignored)]
-            within, (*around, last) = inputs, steps
-            for step in around:
-                within = within[step] if isinstance(step, int) else within.get(step, {})
-            within.pop(last, None)
-        found[key] = inputs
-    return found
+            container, (*parents, last) = inputs, steps
+            for step in parents:
+                container = container[step] if isinstance(step, int) else container.get(step, {})
+            container.pop(last, None)
+        result[key] = inputs
+    return result
 
 
 @cache
 def effect(kind: str, key: str) -> str:
-    """What another value of a key does: a word for the kind of it, nothing where it has no effect and no word."""
-    then, recorded = living(kind)
+    """Return the kind of effect that changing a key has, or an empty string if it has none."""
+    old_plan, old_state = deployed(kind)
     cluster = edited(kind, key)
     try:
-        now = planned(cluster)
+        new_plan = planned(cluster)
     except PlanError as error:
         name = key.removesuffix(".*").rpartition(".")[2]
         assert all(name in line.partition(": ")[0] and "is missing" not in line for line in error.lines), error.lines
-        return "refused"
+        return "rejected"
     texts = [
-        {name: [patch.text for patch in patches] for name, patches in plan.patches.items()} for plan in (then, now)
+        {name: [patch.text for patch in patches] for name, patches in plan.patches.items()}
+        for plan in (old_plan, new_plan)
     ]
     if texts[0] != texts[1]:
         return "configuration"
     record = Record()
-    record.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(recorded)))
-    other = now.topology.secrets.import_from not in (None, then.topology.secrets.import_from)
-    imported = SecretsSource(Path(), authorities=frozenset({"another"})) if other else None
-    edits = Edits(record, now, PLATFORMS[kind]().WORDS, imported)
+    record.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(old_state)))
+    has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
+    imported = SecretsSource(Path(), authorities=frozenset({"another"})) if has_new_source else None
+    edits = Edits(record, new_plan, PLATFORMS[kind]().WORDS, imported)
     if edits.refused or edits.warnings or edits.notes:
-        return "said"
-    if resources(cluster) != assembled(kind):
+        return "message"
+    if resources(cluster) != original_resources(kind):
         return "resources"
-    return "said" if now.warnings != then.warnings else ""
+    return "message" if new_plan.warnings != old_plan.warnings else ""
 
 
 CASES = [
     (kind, key)
     for kind in PLATFORMS
-    for key in sorted((places(kind).keys() | given(kind, "instead").keys()) - _GIVEN["elsewhere"].keys())
+    for key in sorted((locations(kind).keys() | section(kind, "instead").keys()) - _CASES_FILE["elsewhere"].keys())
 ]
 ONCE = {key: kind for kind, key in CASES}
-"""By key the one platform on which CI tries it."""
+"""The one platform on which CI tests each key."""
 
 
-def test_the_stacks_have_every_key() -> None:
-    known = {key for _, key in CASES} | _GIVEN["elsewhere"].keys()
-    assert sorted(frozenset().union(*map(keys, PLATFORMS)) ^ known) == []
+def test_cases_cover_every_schema_key() -> None:
+    covered = {key for _, key in CASES} | _CASES_FILE["elsewhere"].keys()
+    assert sorted(frozenset().union(*map(keys, PLATFORMS)) ^ covered) == []
 
 
 @pytest.mark.parametrize(
     ("kind", "key"),
     [pytest.param(*case, marks=[] if ONCE[case[1]] == case[0] else [pytest.mark.exhaustive]) for case in CASES],
 )
-def test_another_value_changes_something_or_is_said_to_change_nothing(kind: str, key: str) -> None:
+def test_changing_key_has_effect_or_message(kind: str, key: str) -> None:
     assert bool(effect(kind, key)) is (key not in SILENT)
 
 
@@ -207,5 +208,5 @@ COMMON = [key for key, count in Counter(key for _, key in CASES).items() if coun
 
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("key", COMMON)
-def test_an_edit_does_the_same_on_every_platform(key: str) -> None:
-    assert (len({effect(kind, key) for kind in PLATFORMS}) == 1) is (key not in _GIVEN["different"])
+def test_key_has_same_effect_on_every_platform(key: str) -> None:
+    assert (len({effect(kind, key) for kind in PLATFORMS}) == 1) is (key not in _CASES_FILE["different"])

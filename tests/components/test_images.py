@@ -1,4 +1,4 @@
-"""The ids of schematics, computed here and answered by the Image Factory."""
+"""Computed schematic IDs must match the Image Factory's."""
 
 import pulumi
 import pytest
@@ -6,7 +6,7 @@ import pytest
 from components.images import confirmed
 
 
-def test_a_factory_that_answers_another_id_stops_the_run() -> None:
+def test_different_schematic_id_fails_the_update() -> None:
     with pytest.raises(
         pulumi.RunError, match=r"schematic aa: the Image Factory returned the ID bb, .* check `imageFactory`"
     ):

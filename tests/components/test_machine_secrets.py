@@ -1,4 +1,4 @@
-"""Where the provider reads the machine secrets that a new cluster imports, whatever the stack file names."""
+"""The path from which the provider imports machine secrets, for each kind of source."""
 
 from pathlib import Path
 from typing import Any
@@ -14,48 +14,48 @@ from tests.components.test_options import cluster
 from tests.migration.kubeadm.authorities import TOKEN, pki, write
 
 
-def imported(source: str, **secrets: str) -> str:
-    """What the engine is told to import."""
-    found: dict[str, Any] = cluster("lab") | {"secrets": {"importFrom": source}}
-    return requests(found, secrets=secrets)["Secrets", "machine-secrets"].importId
+def import_id(source: str, **secrets: str) -> str:
+    """Return the import ID of the secrets."""
+    topology: dict[str, Any] = cluster("lab") | {"secrets": {"importFrom": source}}
+    return requests(topology, secrets=secrets)["Secrets", "machine-secrets"].importId
 
 
-def test_a_kubeadm_pki_is_read_from_memory(tmp_path: Path) -> None:
+def test_kubeadm_pki_is_imported_from_memory(tmp_path: Path) -> None:
     write(files := pki(), tmp_path)
-    path = imported(str(tmp_path), bootstrapToken=TOKEN)
+    path = import_id(str(tmp_path), bootstrapToken=TOKEN)
     bundle = read_secrets_yaml(Path(path).read_text())
     assert path.startswith("/proc/") and (bundle.k8s.key, bundle.bootstrap_token) == (files["ca.key"], TOKEN)
 
 
-def test_the_secret_of_the_stack_is_read_from_memory() -> None:
-    kept = generate_secrets("v1.6")
-    path = imported("machineSecrets", machineSecrets=write_secrets_yaml(kept))
-    assert path.startswith("/proc/") and read_secrets_yaml(Path(path).read_text()) == kept
+def test_config_secret_is_imported_from_memory() -> None:
+    bundle = generate_secrets("v1.6")
+    path = import_id("machineSecrets", machineSecrets=write_secrets_yaml(bundle))
+    assert path.startswith("/proc/") and read_secrets_yaml(Path(path).read_text()) == bundle
 
 
-def test_a_file_that_talosctl_wrote_is_read_where_it_is(tmp_path: Path) -> None:
+def test_talosctl_secrets_file_is_imported_directly(tmp_path: Path) -> None:
     file = tmp_path / "secrets.yaml"
     file.write_text(write_secrets_yaml(generate_secrets("v1.6")))
-    assert imported(str(file)) == str(file)
+    assert import_id(str(file)) == str(file)
 
 
 @pytest.mark.parametrize(
-    ("source", "said"),
+    ("source", "message"),
     [
         ("machineSecrets", "machineSecrets is no secret of this stack, and a new cluster needs it; make it with"),
         ("nowhere.yaml", "nowhere.yaml is missing, and a new cluster needs it; bring it before the first `pulumi up`"),
         ("{pki}", "and a new cluster needs a bootstrap token beside it, the secret bootstrapToken; set it with"),
     ],
 )
-def test_what_a_new_cluster_lacks_is_refused_before_anything_is_made(tmp_path: Path, source: str, said: str) -> None:
+def test_missing_source_is_rejected_for_new_cluster(tmp_path: Path, source: str, message: str) -> None:
     write(pki(), tmp_path)
     with pytest.raises(pulumi.RunError) as caught:
-        imported(source.format(pki=tmp_path))
-    assert str(caught.value).startswith("1 fault; nothing was changed\n") and said in str(caught.value)
+        import_id(source.format(pki=tmp_path))
+    assert str(caught.value).startswith("1 error; nothing was changed\n") and message in str(caught.value)
 
 
-def test_without_files_in_memory_nothing_secret_is_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_conversion_is_rejected_without_in_memory_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
     write(pki(), tmp_path)
-    with pytest.raises(pulumi.RunError, match="converts it on Linux: run the first `pulumi up` there"):
-        imported(str(tmp_path), bootstrapToken=TOKEN)
+    with pytest.raises(pulumi.RunError, match="works only on Linux; run the first `pulumi up` on Linux"):
+        import_id(str(tmp_path), bootstrapToken=TOKEN)

@@ -1,4 +1,4 @@
-"""The options of every resource of the stacks of this repository, as the engine is asked for them."""
+"""The resource options that the program registers for each example stack."""
 
 from collections.abc import Iterable, Mapping
 from functools import cache
@@ -8,7 +8,7 @@ import pytest
 import yaml
 from google.protobuf.json_format import MessageToDict
 
-from components.nodes.proxmox.node import OF_WHO_MADE_IT, TIMEOUTS
+from components.nodes.proxmox.node import TIMEOUT_INPUTS, UNMANAGED_INPUTS
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
 from tests.components.mocked import Request, requests
@@ -25,23 +25,23 @@ MACHINES = {
     "openstack": "openstack:compute/instance:Instance",
     "scaleway": "scaleway:instance/server:Server",
 }
-"""What the machines of a platform are that makes them."""
+"""The type token of a machine on each platform that creates machines."""
 ATTACHED = {
     "VolumeAttach": "openstack:compute/volumeAttach:VolumeAttach",
     "PrivateNic": "scaleway:instance/privateNic:PrivateNic",
 }
-Found = Mapping[tuple[str, str], Request]
+Requests = Mapping[tuple[str, str], Request]
 
 
 def cluster(stack: str) -> dict[str, object]:
-    found: dict[str, object] = yaml.safe_load((ROOT / f"Pulumi.{stack}.yaml").read_text())["config"][
+    topology: dict[str, object] = yaml.safe_load((ROOT / f"Pulumi.{stack}.yaml").read_text())["config"][
         "talos-stacks:cluster"
     ]
-    return found
+    return topology
 
 
 @cache
-def assembled(stack: str) -> Found:
+def assembled(stack: str) -> Requests:
     return requests(cluster(stack), secrets=SECRETS.get(stack))
 
 
@@ -51,7 +51,7 @@ def stack(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-def found(stack: str) -> Found:
+def resources(stack: str) -> Requests:
     return assembled(stack)
 
 
@@ -60,34 +60,39 @@ def topology(stack: str) -> Topology:
     return load(cluster(stack))
 
 
-def of(found: Found, kind: str) -> dict[str, Request]:
-    return {name: request for (each, name), request in found.items() if each == kind}
+def of_kind(resources: Requests, kind: str) -> dict[str, Request]:
+    return {name: request for (resource_kind, name), request in resources.items() if resource_kind == kind}
 
 
-def machine_of(found: Found, topology: Topology, name: str) -> set[str]:
-    """The end of the URNs of what a node's machine is made of: nothing on bare metal."""
+def machine_of(resources: Requests, topology: Topology, name: str) -> set[str]:
+    """Return the URN suffixes of a machine's resources. Bare metal has none."""
     if topology.platform.kind not in MACHINES:
         return set()
-    attached = {f"{ATTACHED[kind]}::{each}" for kind in ATTACHED for each in of(found, kind) if each.startswith(name)}
+    attached = {
+        f"{ATTACHED[kind]}::{resource}"
+        for kind in ATTACHED
+        for resource in of_kind(resources, kind)
+        if resource.startswith(name)
+    }
     return {f"{MACHINES[topology.platform.kind]}::{name}", *attached}
 
 
-def machines(found: Found) -> dict[str, Request]:
-    return of(found, "VmLegacy") | of(found, "Instance") | of(found, "Server")
+def machines(resources: Requests) -> dict[str, Request]:
+    return of_kind(resources, "VmLegacy") | of_kind(resources, "Instance") | of_kind(resources, "Server")
 
 
-def owner(request: Request) -> str:
-    """``Kind name`` of the parent."""
+def parent_of(request: Request) -> str:
+    """Return the parent as ``Kind name``."""
     kind, name = request.parent.split("::")[2:]
     return f"{kind.rpartition(':')[2]} {name}"
 
 
-def urns(found: Found, kind: str) -> set[str]:
-    """The URNs of a kind, which end like this."""
-    return {f"{request.type}::{name}" for name, request in of(found, kind).items()}
+def urns(resources: Requests, kind: str) -> set[str]:
+    """Return the URN suffixes of all resources of a kind."""
+    return {f"{request.type}::{name}" for name, request in of_kind(resources, kind).items()}
 
 
-def ends(dependencies: Iterable[str]) -> set[str]:
+def urn_suffixes(dependencies: Iterable[str]) -> set[str]:
     return {urn.rpartition("$")[2] for urn in dependencies}
 
 
@@ -114,17 +119,15 @@ def ends(dependencies: Iterable[str]) -> set[str]:
         ("Instance", "Node {name}"),
     ],
 )
-def test_a_resource_belongs_to_the_component_that_owns_it(
-    kind: str, parent: str, found: Found, topology: Topology
-) -> None:
-    for name, request in of(found, kind).items():
-        assert owner(request) == parent.format(cluster=topology.name, platform=topology.platform.kind, name=name)
+def test_resource_has_expected_parent(kind: str, parent: str, resources: Requests, topology: Topology) -> None:
+    for name, request in of_kind(resources, kind).items():
+        assert parent_of(request) == parent.format(cluster=topology.name, platform=topology.platform.kind, name=name)
 
 
-def test_every_resource_has_the_provider_of_its_stack(found: Found) -> None:
+def test_every_resource_has_an_explicit_provider(resources: Requests) -> None:
     custom = [
         request
-        for (kind, _), request in found.items()
+        for (kind, _), request in resources.items()
         if request.custom and kind not in ("talos", "openstack", "proxmoxve", "scaleway", "talos-lifecycle")
     ]
     assert custom
@@ -133,28 +136,42 @@ def test_every_resource_has_the_provider_of_its_stack(found: Found) -> None:
         assert f"pulumi:providers:{package}::" in request.provider, request.name
 
 
-def test_each_component_is_there_once_a_node_or_once(found: Found, topology: Topology) -> None:
+def test_resources_exist_once_per_node_or_cluster(resources: Requests, topology: Topology) -> None:
     names = {node.name for node in topology.nodes}
-    assert set(of(found, "Node")) == set(of(found, "MachineConfig")) == set(of(found, "ConfigurationApply")) == names
-    assert set(of(found, "Release")) == names
-    assert len(of(found, "Bootstrap")) == len(of(found, "Kubeconfig")) == len(of(found, "Secrets")) == 1
+    assert (
+        set(of_kind(resources, "Node"))
+        == set(of_kind(resources, "MachineConfig"))
+        == set(of_kind(resources, "ConfigurationApply"))
+        == names
+    )
+    assert set(of_kind(resources, "Release")) == names
+    assert (
+        len(of_kind(resources, "Bootstrap"))
+        == len(of_kind(resources, "Kubeconfig"))
+        == len(of_kind(resources, "Secrets"))
+        == 1
+    )
 
 
-def test_only_secrets_kubeconfig_and_machines_of_control_planes_are_protected(found: Found, topology: Topology) -> None:
+def test_only_secrets_kubeconfig_and_control_plane_machines_are_protected(
+    resources: Requests, topology: Topology
+) -> None:
     kind = MACHINES.get(topology.platform.kind, "").rpartition(":")[2]
-    planes = {(kind, node.name) for node in topology.controlplanes if kind}
-    protected = {key for key, request in found.items() if request.protect}
-    assert protected == {("Secrets", "machine-secrets"), ("Kubeconfig", "kubeconfig"), *planes}
+    control_planes = {(kind, node.name) for node in topology.controlplanes if kind}
+    protected = {key for key, request in resources.items() if request.protect}
+    assert protected == {("Secrets", "machine-secrets"), ("Kubeconfig", "kubeconfig"), *control_planes}
 
 
-def test_nothing_is_replaced_because_of_another_name_in_the_past(found: Found) -> None:
-    # An SDK knows what its types were called before.
-    own = [key for key, request in found.items() if any(alias.urn or alias.spec.name for alias in request.aliases)]
-    assert not own
+def test_no_resource_has_a_name_alias(resources: Requests) -> None:
+    # The provider SDKs add aliases for their own former type names.
+    aliased = [
+        key for key, request in resources.items() if any(alias.urn or alias.spec.name for alias in request.aliases)
+    ]
+    assert not aliased
 
 
-def test_nothing_but_another_firmware_replaces_what_the_provider_would_keep(found: Found) -> None:
-    replacing = {(key[0], name) for key, request in found.items() for name in request.replaceOnChanges}
+def test_only_firmware_change_forces_replacement(resources: Requests) -> None:
+    replacing = {(key[0], name) for key, request in resources.items() for name in request.replaceOnChanges}
     assert replacing <= {("VmLegacy", "bios")}
 
 
@@ -164,55 +181,55 @@ def test_nothing_but_another_firmware_replaces_what_the_provider_would_keep(foun
         ("Secrets", ["talosVersion"]),
         ("Bootstrap", ["node", "endpoint", "clientConfiguration", "timeouts"]),
         ("Kubeconfig", ["timeouts"]),
-        ("VmLegacy", [*OF_WHO_MADE_IT, *TIMEOUTS]),
+        ("VmLegacy", [*UNMANAGED_INPUTS, *TIMEOUT_INPUTS]),
         ("Instance", ["imageId", "blockDevices[0].uuid", "schedulerHints", "userData"]),
         ("images/image:Image", ["imageCachePath", "properties"]),
         ("Server", ["image", "placementGroupId", "cloudInit", "userData"]),
     ],
 )
-def test_what_matters_at_creation_only_is_ignored_later(kind: str, ignored: list[str], found: Found) -> None:
-    for request in found.values():
+def test_create_only_inputs_are_ignored_on_update(kind: str, ignored: list[str], resources: Requests) -> None:
+    for request in resources.values():
         assert list(request.ignoreChanges) == ignored or not request.type.endswith(f":{kind}")
 
 
-def test_a_configuration_is_applied_anew_to_a_machine_that_was_replaced(found: Found, topology: Topology) -> None:
-    for name, request in of(found, "ConfigurationApply").items():
-        vms = machine_of(found, topology, name)
+def test_replaced_machine_gets_its_config_again(resources: Requests, topology: Topology) -> None:
+    for name, request in of_kind(resources, "ConfigurationApply").items():
+        vms = machine_of(resources, topology, name)
         membership, release = (f"talos-lifecycle:index:{kind}::{name}" for kind in ("Membership", "Release"))
-        assert ends(found["Membership", name].replace_with) == vms
-        assert ends(found["Release", name].replace_with) == {membership}
-        assert ends(request.replace_with) == {membership, release}
-        assert {*vms, membership} <= ends(request.dependencies)
+        assert urn_suffixes(resources["Membership", name].replace_with) == vms
+        assert urn_suffixes(resources["Release", name].replace_with) == {membership}
+        assert urn_suffixes(request.replace_with) == {membership, release}
+        assert {*vms, membership} <= urn_suffixes(request.dependencies)
 
 
-def test_a_machine_leaves_the_cluster_before_it_goes(found: Found, topology: Topology) -> None:
-    for name, request in of(found, "Membership").items():
-        vms = machine_of(found, topology, name)
-        assert request.deleteBeforeReplace and vms <= ends(request.dependencies)
+def test_node_leaves_cluster_before_machine_is_deleted(resources: Requests, topology: Topology) -> None:
+    for name, request in of_kind(resources, "Membership").items():
+        vms = machine_of(resources, topology, name)
+        assert request.deleteBeforeReplace and vms <= urn_suffixes(request.dependencies)
 
 
-def test_a_configuration_comes_after_the_release_that_may_have_to_read_it(found: Found) -> None:
-    for name, request in of(found, "ConfigurationApply").items():
-        assert f"talos-lifecycle:index:Release::{name}" in ends(request.dependencies)
+def test_config_is_applied_after_talos_upgrade(resources: Requests) -> None:
+    for name, request in of_kind(resources, "ConfigurationApply").items():
+        assert f"talos-lifecycle:index:Release::{name}" in urn_suffixes(request.dependencies)
 
 
-def test_a_vm_that_is_replaced_goes_before_its_successor_comes(found: Found) -> None:
-    assert all(request.deleteBeforeReplace for request in machines(found).values())
+def test_vm_is_deleted_before_its_replacement(resources: Requests) -> None:
+    assert all(request.deleteBeforeReplace for request in machines(resources).values())
 
 
-def test_the_platform_has_as_long_for_a_machine_as_every_other_wait(found: Found, topology: Topology) -> None:
-    patience = topology.rollout.timeout
-    for request in machines(found).values():
+def test_machine_timeouts_equal_rollout_timeout(resources: Requests, topology: Topology) -> None:
+    timeout = topology.rollout.timeout
+    for request in machines(resources).values():
         inputs, options = MessageToDict(request.object), request.customTimeouts
-        given = {inputs.get(name) for name in TIMEOUTS} | {options.create, options.update, options.delete}
-        assert given == ({patience, ""} if "timeoutCreate" in inputs else {None, f"{patience}s"})
+        timeouts = {inputs.get(name) for name in TIMEOUT_INPUTS} | {options.create, options.update, options.delete}
+        assert timeouts == ({timeout, ""} if "timeoutCreate" in inputs else {None, f"{timeout}s"})
 
 
-def test_a_vm_comes_after_the_providers_that_end_what_stands_on_it(found: Found) -> None:
-    """The engine deletes that as soon as a replaced VM is registered, with providers that are registered by then."""
+def test_vm_depends_on_providers_of_its_dependents(resources: Requests) -> None:
+    """To replace a VM, Pulumi first deletes its dependents, so their providers must already be registered."""
     providers = {f"pulumi:providers:{package}" for package in ("talos::talos", "talos-lifecycle::machines")}
-    for request in machines(found).values():
-        assert providers <= ends(request.dependencies)
+    for request in machines(resources).values():
+        assert providers <= urn_suffixes(request.dependencies)
 
 
 @pytest.mark.parametrize(
@@ -243,59 +260,61 @@ def test_a_vm_comes_after_the_providers_that_end_what_stands_on_it(found: Found)
         ("Kubeconfig", "before_create", ["the cluster is healthy"]),
     ],
 )
-def test_the_gates_stand_before_and_after_each_change(kind: str, moment: str, hooks: list[str], found: Found) -> None:
-    for request in of(found, kind).values():
+def test_health_gate_hooks_surround_each_change(kind: str, moment: str, hooks: list[str], resources: Requests) -> None:
+    for request in of_kind(resources, kind).values():
         assert list(getattr(request.hooks, moment)) == hooks
 
 
-def test_nothing_else_has_hooks(found: Found) -> None:
-    with_hooks = {kind for (kind, _), request in found.items() if request.hooks.ByteSize()}
+def test_no_other_resource_has_hooks(resources: Requests) -> None:
+    with_hooks = {kind for (kind, _), request in resources.items() if request.hooks.ByteSize()}
     machine = {"VmLegacy", "Instance", "Server", "Membership", "Release", "ConfigurationApply"}
     assert with_hooks <= {*machine, "Manifests", "Kubeconfig"}
 
 
-def test_the_bootstrap_waits_for_the_configuration_of_its_own_node_alone(found: Found, topology: Topology) -> None:
-    (bootstrap,) = of(found, "Bootstrap").values()
-    applied = {urn for urn in ends(bootstrap.dependencies) if "ConfigurationApply" in urn}
+def test_bootstrap_waits_only_for_its_own_node(resources: Requests, topology: Topology) -> None:
+    (bootstrap,) = of_kind(resources, "Bootstrap").values()
+    applied = {urn for urn in urn_suffixes(bootstrap.dependencies) if "ConfigurationApply" in urn}
     assert applied == {f"talos:machine/configurationApply:ConfigurationApply::{topology.bootstrap.name}"}
 
 
-def test_manifests_come_after_the_configurations_of_all_control_planes_and_of_no_worker(
-    found: Found, topology: Topology
-) -> None:
-    (manifests,) = of(found, "Manifests").values()
-    applied = {urn.rpartition("::")[2] for urn in ends(manifests.dependencies) if "ConfigurationApply" in urn}
+def test_manifests_wait_for_control_planes_but_not_workers(resources: Requests, topology: Topology) -> None:
+    (manifests,) = of_kind(resources, "Manifests").values()
+    applied = {urn.rpartition("::")[2] for urn in urn_suffixes(manifests.dependencies) if "ConfigurationApply" in urn}
     assert applied == {node.name for node in topology.controlplanes}
 
 
-def test_the_kubeconfig_depends_on_everything_so_that_a_destroy_comes_to_it_first(found: Found) -> None:
-    known = {f"{request.type}::{name}": request for (kind, name), request in found.items() if kind != "Stack"}
-    (kubeconfig,) = urns(found, "Kubeconfig")
-    below, todo = set[str](), [kubeconfig]
+def test_protected_kubeconfig_depends_on_every_resource(resources: Requests) -> None:
+    by_urn = {f"{request.type}::{name}": request for (kind, name), request in resources.items() if kind != "Stack"}
+    (kubeconfig,) = urns(resources, "Kubeconfig")
+    reached, todo = set[str](), [kubeconfig]
     while todo:
         urn = todo.pop()
-        if urn in known and urn not in below:
-            below.add(urn)
-            request = known[urn]
-            todo += ends([*request.dependencies, request.parent, request.provider.rpartition("::")[0]])
-    assert below == set(known)
+        if urn in by_urn and urn not in reached:
+            reached.add(urn)
+            request = by_urn[urn]
+            todo += urn_suffixes([*request.dependencies, request.parent, request.provider.rpartition("::")[0]])
+    assert reached == set(by_urn)
 
 
-def test_what_is_on_record_is_read_first_and_of_the_secrets_too(found: Found) -> None:
-    assert [len(found[key].state_migrations) for key in (("BringUp", "bring-up"), ("Secrets", "machine-secrets"))] == [
+def test_state_is_read_before_any_custom_resource(resources: Requests) -> None:
+    assert [
+        len(resources[key].state_migrations) for key in (("BringUp", "bring-up"), ("Secrets", "machine-secrets"))
+    ] == [
         1,
         1,
     ]
-    order = list(found)
-    assert order.index(("BringUp", "bring-up")) < min(order.index(key) for key in found if found[key].custom)
+    order = list(resources)
+    assert order.index(("BringUp", "bring-up")) < min(order.index(key) for key in resources if resources[key].custom)
 
 
-def test_images_wait_for_the_factory(found: Found) -> None:
-    for request in (of(found, "File") | (of(found, "ImageFile") or of(found, "Image"))).values():
-        assert any("Schematic" in urn for urn in ends(request.dependencies))
+def test_images_wait_for_schematic_registration(resources: Requests) -> None:
+    for request in (
+        of_kind(resources, "File") | (of_kind(resources, "ImageFile") or of_kind(resources, "Image"))
+    ).values():
+        assert any("Schematic" in urn for urn in urn_suffixes(request.dependencies))
 
 
-def test_what_one_node_is_made_of_does_not_depend_on_another(found: Found, topology: Topology) -> None:
-    for name, request in of(found, "ConfigurationApply").items():
+def test_node_config_does_not_depend_on_other_nodes(resources: Requests, topology: Topology) -> None:
+    for name, request in of_kind(resources, "ConfigurationApply").items():
         others = {node.name for node in topology.nodes} - {name}
-        assert not {urn.rpartition("::")[2] for urn in ends(request.dependencies)} & others
+        assert not {urn.rpartition("::")[2] for urn in urn_suffixes(request.dependencies)} & others

@@ -1,22 +1,22 @@
-"""What is said before the first resource."""
+"""Environment variables must not override the provider settings in the stack file."""
 
 import pytest
 
 from components.plan import contradictions
 
 
-def test_a_variable_with_another_value_than_the_stack_is_named_and_its_value_is_not() -> None:
-    faults = contradictions({"PROXMOX_VE_ENDPOINT": "https://pve:8006"}, {"PROXMOX_VE_ENDPOINT": "https://other:8006"})
-    assert faults == [
-        "the environment variable PROXMOX_VE_ENDPOINT contradicts the stack file; unset it, the stack file alone says"
-        " where to go"
+def test_conflicting_variable_is_reported_without_its_value() -> None:
+    errors = contradictions({"PROXMOX_VE_ENDPOINT": "https://pve:8006"}, {"PROXMOX_VE_ENDPOINT": "https://other:8006"})
+    assert errors == [
+        "the environment variable PROXMOX_VE_ENDPOINT conflicts with the stack file; unset it, as only the stack file"
+        " may configure the provider"
     ]
 
 
 @pytest.mark.parametrize("environment", [{}, {"PROXMOX_VE_ENDPOINT": ""}, {"PROXMOX_VE_ENDPOINT": "https://pve:8006"}])
-def test_a_variable_that_says_the_same_or_nothing_is_no_fault(environment: dict[str, str]) -> None:
+def test_matching_or_empty_variable_is_allowed(environment: dict[str, str]) -> None:
     assert contradictions({"PROXMOX_VE_ENDPOINT": "https://pve:8006"}, environment) == []
 
 
-def test_a_credential_in_the_environment_is_a_fault_because_it_comes_from_the_stack() -> None:
+def test_credential_in_environment_is_rejected() -> None:
     assert len(contradictions({"PROXMOX_VE_API_TOKEN": None}, {"PROXMOX_VE_API_TOKEN": "x"})) == 1

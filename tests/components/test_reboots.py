@@ -1,4 +1,4 @@
-"""Edits that reboot machines are said at preview, and what is away meanwhile."""
+"""A preview warns about changes that reboot a machine, and about a resulting API outage."""
 
 import asyncio
 from types import SimpleNamespace
@@ -13,25 +13,25 @@ from talos_stacks.simulator.fake_providers.difference import changed
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import needs_reboot
 from talos_stacks.topology import load
 from tests.components.mocked import requests
-from tests.components.test_adopting import SECRETS
+from tests.components.test_imports import SECRETS
 from tests.e2e.support.small import small
 
 DISK = {"slot": 1, "size": 100}
 
 
-def machine(kind: str, own: dict[str, Any]) -> Any:
-    """What the engine has of the worker's machine."""
+def machine(kind: str, settings: dict[str, Any]) -> Any:
+    """Return the inputs of the worker's machine."""
     cluster = small(kind)
-    cluster["nodes"][1] |= own
-    if "pci" in own:
+    cluster["nodes"][1] |= settings
+    if "pci" in settings:
         cluster["platform"]["pciMappings"] = ["gpu0"]
-    found = requests(cluster, secrets=SECRETS, preview=True)
+    resources = requests(cluster, secrets=SECRETS, preview=True)
     names = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
-    return MessageToDict(found[names[kind], "small-worker"].object)
+    return MessageToDict(resources[names[kind], "small-worker"].object)
 
 
 @pytest.mark.parametrize(
-    ("own", "keys"),
+    ("settings", "keys"),
     [
         ({"cores": 6}, {"cores"}),
         ({"memory": 8192}, {"memory"}),
@@ -43,22 +43,25 @@ def machine(kind: str, own: dict[str, Any]) -> Any:
         ({"networkDevices": [{"vlan": 40}]}, set()),
     ],
 )
-def test_what_reboots_a_vm_is_said_and_what_does_not_is_not(own: dict[str, Any], keys: set[str]) -> None:
-    old, new = machine("proxmox", {"volumes": {"local": DISK}}), machine("proxmox", {"volumes": {"local": DISK}, **own})
+def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], keys: set[str]) -> None:
+    old, new = (
+        machine("proxmox", {"volumes": {"local": DISK}}),
+        machine("proxmox", {"volumes": {"local": DISK}, **settings}),
+    )
     assert rebooting(old, new, PLATFORMS["proxmox"]().WORDS.reboots) == keys
-    assert bool(needs_reboot(old, new, changed(old, new))) is bool(keys), "as the platform has it"
+    assert bool(needs_reboot(old, new, changed(old, new))) is bool(keys), "the fake provider must agree"
 
 
-@pytest.mark.parametrize(("kind", "own"), [("openstack", {"flavor": "m1.huge"}), ("scaleway", {"type": "PRO2-S"})])
-def test_a_server_of_another_size_is_rebooted(kind: str, own: dict[str, Any]) -> None:
+@pytest.mark.parametrize(("kind", "settings"), [("openstack", {"flavor": "m1.huge"}), ("scaleway", {"type": "PRO2-S"})])
+def test_resizing_a_server_reboots_it(kind: str, settings: dict[str, Any]) -> None:
     causes = PLATFORMS[kind]().WORDS.reboots
-    assert rebooting(machine(kind, {}), machine(kind, own), causes) == own.keys()
+    assert rebooting(machine(kind, {}), machine(kind, settings), causes) == settings.keys()
 
 
-async def test_without_its_only_control_plane_a_cluster_has_no_api(monkeypatch: pytest.MonkeyPatch) -> None:
-    said: list[str] = []
+async def test_rebooting_only_control_plane_warns_of_api_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    warnings: list[str] = []
     hooks: list[Any] = []
-    monkeypatch.setattr("pulumi.log.warn", said.append)
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
     monkeypatch.setattr("pulumi.ResourceHook", lambda name, run, options: hooks.append(run))
     monkeypatch.setattr("pulumi.runtime.is_dry_run", lambda: True)
     reboots = Reboots(load(small("proxmox")), {"cpu.cores": "cores", "memory": "memory"})
@@ -68,9 +71,9 @@ async def test_without_its_only_control_plane_a_cluster_has_no_api(monkeypatch: 
     ):
         await hooks[0](SimpleNamespace(name=name, old_inputs=old, new_inputs=new))
     reboots.sum_up([])
-    while not said:
+    while not warnings:
         await asyncio.sleep(0)
-    assert said == [
+    assert warnings == [
         "cores: needs a reboot (small-controlplane); the Kubernetes API is away meanwhile",
         "memory: needs a reboot (small-worker)",
     ]

@@ -1,4 +1,4 @@
-"""What a rotation changes of the resources of a cluster: where none was asked for, nothing."""
+"""The resources that a secrets rotation adds to a cluster, and their order."""
 
 import base64
 from functools import cache
@@ -18,8 +18,8 @@ ROTATED, ROTATION = ("RotatedSecrets", "rotated-secrets"), ("Rotation", "rotatio
 
 
 def cluster(**rotations: int) -> dict[str, Any]:
-    found: dict[str, Any] = yaml.safe_load((ROOT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
-    return {**found, "secrets": {"generate": True, "rotations": rotations}}
+    topology: dict[str, Any] = yaml.safe_load((ROOT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
+    return {**topology, "secrets": {"generate": True, "rotations": rotations}}
 
 
 @cache
@@ -28,57 +28,57 @@ def inputs(**rotations: int) -> dict[tuple[str, str], Inputs]:
 
 
 @cache
-def asked(**rotations: int) -> dict[tuple[str, str], Request]:
+def rotation_requests(**rotations: int) -> dict[tuple[str, str], Request]:
     return requests(cluster(**rotations))
 
 
-def ends(request: Request) -> set[str]:
+def dependency_names(request: Request) -> set[str]:
     return {urn.rpartition("::")[2] for urn in request.dependencies}
 
 
-def test_a_stack_that_rotated_nothing_has_the_same_resources_as_before() -> None:
-    found = registered({**cluster(), "secrets": {"generate": True}})
-    assert found.keys() == inputs(talos=0).keys()
-    assert not {ROTATED, ROTATION} & found.keys()
+def test_stack_without_rotations_has_no_rotation_resources() -> None:
+    resources = registered({**cluster(), "secrets": {"generate": True}})
+    assert resources.keys() == inputs(talos=0).keys()
+    assert not {ROTATED, ROTATION} & resources.keys()
 
 
-def test_the_rotated_secrets_are_protected_and_secret_and_kept_before_a_machine_is_asked() -> None:
-    found = asked(talos=1, kubernetes=1)
-    made = found[ROTATED]
-    assert made.protect
+def test_rotated_secrets_are_protected_and_stored_before_rollout() -> None:
+    resources = rotation_requests(talos=1, kubernetes=1)
+    rotated = resources[ROTATED]
+    assert rotated.protect
     secret = {"talosPairs", "talosClient", "kubernetesPairs", "kubernetesClient", "tokens"}
-    assert {*made.additionalSecretOutputs} == secret
-    assert "rotated-secrets" in ends(found[ROTATION])
-    keeper = found["talos-lifecycle", "rotation"]
-    assert {made.provider.split("::")[3], found[ROTATION].provider.split("::")[3]} == {keeper.name}
+    assert {*rotated.additionalSecretOutputs} == secret
+    assert "rotated-secrets" in dependency_names(resources[ROTATION])
+    provider = resources["talos-lifecycle", "rotation"]
+    assert {rotated.provider.split("::")[3], resources[ROTATION].provider.split("::")[3]} == {provider.name}
 
 
-def test_whoever_asks_a_machine_comes_after_the_rotation() -> None:
-    found = asked(talos=1, kubernetes=1)
-    assert "rotation" in ends(found["talos-lifecycle", "machines"])
-    for (kind, name), request in found.items():
+def test_resources_that_contact_nodes_wait_for_rotation() -> None:
+    resources = rotation_requests(talos=1, kubernetes=1)
+    assert "rotation" in dependency_names(resources["talos-lifecycle", "machines"])
+    for (kind, name), request in resources.items():
         if kind in ("ConfigurationApply", "Bootstrap", "Kubeconfig"):
-            assert "rotation" in ends(request), name
+            assert "rotation" in dependency_names(request), name
 
 
 @pytest.mark.parametrize(("kind", "other"), [("talos", "kubernetes"), ("kubernetes", "talos")])
-def test_machines_are_called_with_the_newest_talos_ca_alone(kind: str, other: str) -> None:
-    found: Any = plain(inputs(**{kind: 1}))
-    made = found[ROTATED]
-    authority = base64.b64decode(found["Bootstrap", "bootstrap"]["clientConfiguration"]["caCertificate"]).decode()
-    assert authority == found["talos-lifecycle", "machines"]["ca"]
-    assert (authority == made["talosFirst"]["crt"]) is (kind == "kubernetes")
-    assert (made[kind], made[other]) == (1, 0)
+def test_clients_use_only_the_newest_talos_ca(kind: str, other: str) -> None:
+    resources: Any = plain(inputs(**{kind: 1}))
+    rotated = resources[ROTATED]
+    ca = base64.b64decode(resources["Bootstrap", "bootstrap"]["clientConfiguration"]["caCertificate"]).decode()
+    assert ca == resources["talos-lifecycle", "machines"]["ca"]
+    assert (ca == rotated["talosFirst"]["crt"]) is (kind == "kubernetes")
+    assert (rotated[kind], rotated[other]) == (1, 0)
 
 
-def test_configurations_are_made_with_the_newest_bootstrap_token() -> None:
-    found: Any = plain(inputs(token=1))
-    assert found[ROTATED]["token"] == 1 and found[ROTATED]["tokenFirst"]
-    assert found[ROTATION]["tokens"][0] == found[ROTATED]["tokenFirst"] != found[ROTATION]["tokens"][1]
+def test_token_rotation_adds_a_new_bootstrap_token() -> None:
+    resources: Any = plain(inputs(token=1))
+    assert resources[ROTATED]["token"] == 1 and resources[ROTATED]["tokenFirst"]
+    assert resources[ROTATION]["tokens"][0] == resources[ROTATED]["tokenFirst"] != resources[ROTATION]["tokens"][1]
 
 
 @pytest.mark.parametrize(
-    ("wanted", "done", "is_due"),
+    ("requested", "done", "is_due"),
     [
         ({}, {}, False),
         ({"token": 1}, {}, True),
@@ -86,5 +86,5 @@ def test_configurations_are_made_with_the_newest_bootstrap_token() -> None:
         ({"talos": 2}, {"talos": 1}, True),
     ],
 )
-def test_rotation_is_due_until_all_nodes_have_the_new_secrets(wanted, done, is_due):
-    assert is_rotation_due(load(cluster(**wanted)), Record(rotations=wanted, rotated=done)) is is_due
+def test_rotation_is_due_until_all_nodes_have_the_new_secrets(requested, done, is_due):
+    assert is_rotation_due(load(cluster(**requested)), Record(rotations=requested, rotated=done)) is is_due

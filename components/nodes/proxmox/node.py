@@ -12,7 +12,7 @@ from . import devices
 from .platform import Platform
 from .provider import settings_of, vm_of
 
-_UNMANAGED_INPUTS = (
+UNMANAGED_INPUTS = (
     *("acpi", "amdSev", "audioDevice", "bootOrders", "cdrom", "description", "hookScriptFileId", "hotplug"),
     *("initialization", "keyboardLayout", "kvmArguments", "machine", "memory.floating", "nodeName", "numas"),
     *("operatingSystem", "protection", "rngs", "scsiHardware", "serialDevices", "smbios", "startup", "tabletDevice"),
@@ -25,7 +25,7 @@ _UNMANAGED_INPUTS = (
 )
 """Inputs that the stack file cannot set, or sets only at creation. An imported VM keeps its own values."""
 
-_TIMEOUT_INPUTS = ("timeoutCreate", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm")
+TIMEOUT_INPUTS = ("timeoutCreate", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm")
 """This provider takes timeouts as inputs, not as resource options. Changing one must not update a VM."""
 
 _KEYS: Mapping[str, Path] = {
@@ -101,7 +101,7 @@ class Node(NodeComponent):
             timeout_stop_vm=timeout,
             opts=self._options(
                 args.adoption.options("VmLegacy", name, import_id),
-                ignore_changes=[*_UNMANAGED_INPUTS, *_TIMEOUT_INPUTS],
+                ignore_changes=[*UNMANAGED_INPUTS, *TIMEOUT_INPUTS],
                 # An installed system boots only with the firmware that it was installed with.
                 replace_on_changes=[] if node.adopt else ["bios"],
                 hooks=gates,

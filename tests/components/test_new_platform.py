@@ -1,4 +1,4 @@
-"""A platform nobody has: its classes and a line in each table bring a cluster up, in Pulumi's mocks."""
+"""A new platform needs only its own classes and an entry in the two ``PLATFORMS`` tables."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -54,13 +54,13 @@ ADDRESSES = {"cp-01": "198.51.100.11", "worker-01": "198.51.100.21"}
 
 
 class Cloud:
-    """The module of the platform."""
+    """The platform module."""
 
     WORDS = Words(leaves=", and its server is deleted", readdressed="")
     Platform = CloudPlatform
     Node = CloudMachine
 
-    def disks(self, topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
+    def disks(self, topology: Topology, node: NodeModel, get_outputs: Known) -> Iterable[Disk]:
         return ()
 
     def environment(self, topology: Topology) -> Mapping[str, str | None]:
@@ -77,8 +77,14 @@ def addresses(kind: str, name: str) -> Mapping[str, Any]:
     return {"address": ADDRESSES[name]} if kind == "Server" else {}
 
 
-def test_a_platform_is_a_line_in_each_table_and_decides_its_machines_addresses() -> None:
-    found = registered(STACK, outputs=addresses)
-    assert found["Server", "worker-01"] == {"flavor": "small"}
-    assert {name: inputs["node"] for (kind, name), inputs in found.items() if kind == "ConfigurationApply"} == ADDRESSES
-    assert found["Bootstrap", "bootstrap"]["node"] == found["Kubeconfig", "kubeconfig"]["node"] == ADDRESSES["cp-01"]
+def test_new_platform_provisions_machines_and_assigns_addresses() -> None:
+    resources = registered(STACK, outputs=addresses)
+    assert resources["Server", "worker-01"] == {"flavor": "small"}
+    assert {
+        name: inputs["node"] for (kind, name), inputs in resources.items() if kind == "ConfigurationApply"
+    } == ADDRESSES
+    assert (
+        resources["Bootstrap", "bootstrap"]["node"]
+        == resources["Kubeconfig", "kubeconfig"]["node"]
+        == ADDRESSES["cp-01"]
+    )
