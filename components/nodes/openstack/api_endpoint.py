@@ -28,7 +28,7 @@ def entrance(topology: Topology, network: Network, opts: pulumi.ResourceOptions)
     settings = settings_of(topology)
     port: pulumi.Input[str] | None = settings.vip_port
     pool: pulumi.Input[str] | None = settings.load_balancer_pool
-    routed = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=network.after_routing))
+    routed = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=network.routed))
     if topology.network.vip and not port:
         port = _vip_port(topology, network, routed).id
     if settings.load_balancer:
