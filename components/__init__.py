@@ -14,5 +14,3 @@ if TYPE_CHECKING:
 
 if __name__ == "components":
     forward(__name__)  # otherwise a checkout would load every class twice
-else:
-    from . import program as program

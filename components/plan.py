@@ -87,7 +87,7 @@ def prepare(
     rendered, plan_errors = _try_plan(described(config, "cluster") if topology is None else topology)
     errors = [*beside, *plan_errors, *check_lifecycle_plugin()]
     source = read_secrets_source(rendered.topology, config) if rendered else None
-    errors += map(str, source.errors if source else ())
+    errors += map(str, source.faults if source else ())
     if rendered is not None:
         platform_secrets, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})

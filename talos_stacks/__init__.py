@@ -14,6 +14,7 @@ the function.
 """
 
 import runpy
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 from talos_stacks import deprecated
@@ -29,9 +30,7 @@ deprecated.install()
 
 def program() -> None:
     """Run the standard Pulumi program: deploy what the stack file describes, and export the outputs."""
-    from talos_stacks.components import program
-
-    program.main()
+    import_module("talos_stacks.components.program").main()
 
 
 def tune_process() -> None:
@@ -40,9 +39,7 @@ def tune_process() -> None:
     This changes the whole process: the garbage collector runs less often, Ctrl-C prints no traceback, and the SDK sends
     no debug logs or stack traces unless ``TALOS_STACKS_DEBUG`` is set.
     """
-    from talos_stacks.components import program
-
-    program.tune_process()
+    import_module("talos_stacks.components.program").tune_process()
 
 
 def command() -> None:

@@ -56,7 +56,7 @@ async def find_network(topology: Topology) -> Ground | None:
     settings, network = current_program().foundation or (None, None)
     outputs = await look_at(topology, settings)
     if outputs and outputs.network:
-        return Ground(outputs.network.id, outputs.gateway and outputs.gateway.id)
+        return Ground(outputs.network.id, outputs.gateway.id if outputs.gateway else None)
     return network
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.findings import Finding, Path
+from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.pulumi_state import resource_kind, resource_name
 
 _DEFAULTS = "__defaults"
@@ -92,9 +92,10 @@ def refused(
             key = _stack_file_key(".".join(path), keys)
             base = () if key[:1] == ("platform",) else location
             input_name = f" for {'.'.join(path)}" if key in {("adopt",), ("image",)} else ""
-            message = f"does not match {name}, which has {_format_value(old_value)}{input_name}"
+            existing = _format_value(old_value) or ("a different value" if old_value else "no value")
+            message = f"does not match {name}, which has {existing}{input_name}"
             cure = "use the existing value; to change it, remove `adopt` after the import"
-            yield Finding.at((*base, *key), _format_value(new_value), message, cure)
+            yield Finding.at((*base, *key), _format_value(new_value) or NOTHING, message, cure)
 
 
 def first_asked(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
@@ -138,7 +139,7 @@ def _stack_file_key(path: str, keys: Mapping[str, Path]) -> Path:
 
 
 def _format_value(value: Any) -> object:
-    """Format an input value for an error message."""
+    """Return a string or number for an error message, or None for any other input value."""
     if isinstance(value, float):  # Pulumi passes every number as a float
         return int(value) if value.is_integer() else value
-    return value if value and isinstance(value, str | int) else "a different value" if value else "no value"
+    return value if isinstance(value, str | int) else None

@@ -1,5 +1,5 @@
-# A cluster on each platform that has every key of a stack file, and what another value of a key would be where the test
-# cannot make one up: it turns flags over, adds one to numbers, and takes everything else out.
+# For each platform, a cluster that sets every stack file key, and the changed values that the test cannot derive itself.
+# By default it negates a boolean, increments a number, and removes any other value.
 links: &links
   bond5:
     bond: {mode: 802.3ad, members: ["0000:20:00.0", "0000:20:00.1", "0000:20:00.2"], xmitHashPolicy: layer3+4, lacpRate: fast, miimon: 100}
@@ -264,14 +264,14 @@ edits:
   nodes.*.pci.*.device: hostpci2
   nodes.*.bios: seabios
 
-# Whole parts of the stack that another value of a key needs.
+# Keys whose change requires replacing a whole section.
 instead:
   secrets.generate: {secrets: {generate: true}}
   secrets.rotations.talos: {secrets: {importFrom: secrets.yaml, rotations: {talos: 1}}}
   secrets.rotations.kubernetes: {secrets: {importFrom: secrets.yaml, rotations: {kubernetes: 1}}}
   secrets.rotations.token: {secrets: {importFrom: secrets.yaml, rotations: {token: 1}}}
 
-# What cannot be beside another value of a key.
+# The sibling key that must be removed when a key changes.
 without:
   nodes.*.link.bond.mode: lacpRate
   nodes.*.otherLinks.*.bond.mode: lacpRate
@@ -280,69 +280,69 @@ without:
   manifests.gitops.tool: knownHosts
   platform.loadBalancer: floatingAddress
 
-# Keys that these stacks cannot have, or have only one value for.
+# Keys that these clusters cannot set or cannot change, each with the reason and the test that covers it.
 elsewhere:
-  nodes.*.adopt: decides how a machine begins; see test_imports.py
-  nodes.*.adopt.address: the same
-  nodes.*.adopt.id: the same
-  nodes.*.adopt.privateNic: the same
-  nodes.*.ephemeral.adopt: the same
-  nodes.*.volumes.*.adopt: the same
-  network.vip: three sites have none; see test_edits.py
-  nodes.*.role: no zone has room for a fourth control plane; see test_edits.py
-  images.*.talos: machines on record run the same one; see test_edits.py
-  images.*.architecture: a machine keeps its processors; see tests/topology/test_topology.py
-  nodes.*.count: machines are written in full before anything looks at them; see tests/nodelist
-  nodes.*.from: the same
-  zones.*.nodes: the same
-  roles.*.nodes: the same
-  roles.*.machineType: the same
-  roles.*.labels: the same
-  roles.*.taints: the same
-  manifests.folders: the hand-off needs one; see tests/machineconfig/test_manifests.py
-  manifests.charts.*.apiVersions: a chart has a rendering for each of its values; the same
-  manifests.charts.*.chart: the same
-  manifests.charts.*.digest: the same
-  manifests.charts.*.namespace: the same
-  manifests.charts.*.podSecurity: the same
-  manifests.charts.*.repository: the same
-  manifests.charts.*.values: the same
-  manifests.charts.*.version: the same
-  kubeadm.nodes.*.address: a cluster that is taken over is another stack; see test_moving.py
-  kubeadm.nodes.*.name: the same
-  kubeadm.nodes.*.role: the same
-  kubeadm.nodes.*.server: the same
-  kubeadm.upTo: the same
-  kubeadm.configuration: the same
-  kubeadm.evidence: the same
-  kubeadm.waivers.*.check: the same
-  kubeadm.waivers.*.object: the same
-  kubeadm.waivers.*.reason: the same
-  nodes.*.replaces: the same
-  platform.loadBalancerPool: the same
-  platform.vipPort: the same
-  platform.network.ipv6Subnet: other machines have IPv4 alone; see test_openstack.py
-  platform.foundation: the network of another stack; see test_foundation.py
-  platform.gateway.id: the same
-  platform.talosApi.open: no gateway has ports for so large a network; see test_foundation.py
-  waivers.*.check: a waiver that waives nothing is refused, and what it waives is no setting of a machine
-  waivers.*.node: the same
-  waivers.*.reason: the same
+  nodes.*.adopt: applies only to an import; see test_imports.py
+  nodes.*.adopt.address: as above
+  nodes.*.adopt.id: as above
+  nodes.*.adopt.privateNic: as above
+  nodes.*.ephemeral.adopt: as above
+  nodes.*.volumes.*.adopt: as above
+  network.vip: a cluster across three sites has no VIP; see changes/test_analysis.py
+  nodes.*.role: no zone has room for a fourth control plane; see changes/test_analysis.py
+  images.*.talos: all deployed nodes run the same version; see changes/test_analysis.py
+  images.*.architecture: a machine cannot change its architecture; see tests/topology/test_topology.py
+  nodes.*.count: ranges and defaults are expanded before validation; see tests/topology
+  nodes.*.from: as above
+  zones.*.nodes: as above
+  roles.*.nodes: as above
+  roles.*.machineType: as above
+  roles.*.labels: as above
+  roles.*.taints: as above
+  manifests.folders: the GitOps handoff requires a folder; see tests/machineconfig/test_manifests.py
+  manifests.charts.*.apiVersions: each value needs its own rendered chart; see tests/machineconfig/test_manifests.py
+  manifests.charts.*.chart: as above
+  manifests.charts.*.digest: as above
+  manifests.charts.*.namespace: as above
+  manifests.charts.*.podSecurity: as above
+  manifests.charts.*.repository: as above
+  manifests.charts.*.values: as above
+  manifests.charts.*.version: as above
+  kubeadm.nodes.*.address: a kubeadm migration needs a different stack; see changes/test_migration.py
+  kubeadm.nodes.*.name: as above
+  kubeadm.nodes.*.role: as above
+  kubeadm.nodes.*.server: as above
+  kubeadm.upTo: as above
+  kubeadm.configuration: as above
+  kubeadm.evidence: as above
+  kubeadm.waivers.*.check: as above
+  kubeadm.waivers.*.object: as above
+  kubeadm.waivers.*.reason: as above
+  nodes.*.replaces: as above
+  platform.loadBalancerPool: as above
+  platform.vipPort: as above
+  platform.network.ipv6Subnet: the other machines are IPv4-only; see test_openstack.py
+  platform.foundation: uses another stack's network; see test_foundation.py
+  platform.gateway.id: as above
+  platform.talosApi.open: a gateway has too few ports for this large network; see test_foundation.py
+  waivers.*.check: an unused waiver is rejected, and a waiver is not a machine setting
+  waivers.*.node: as above
+  waivers.*.reason: as above
 
-# Keys that change no resource and no configuration, and need no word.
+# Keys whose change affects no resource or machine config, and needs no message.
 silent:
-  nodes.*.host: a VM stays where it is, which is said where it is known; see test_proxmox.py
-  backup.endpoint: the next snapshot goes there
-  backup.recipients: the next snapshot is encrypted to them
-  backup.region: the next snapshot goes there
-  backup.to: the next snapshot goes there
-  rollout.applyMode: is how the next change goes; see test_first_configuration.py
-  rollout.workersAtOnce: is how the next change goes
+  nodes.*.host: the VM is not moved, and a message says so once the state has its host; see test_proxmox.py
+  backup.endpoint: affects only the next snapshot
+  backup.recipients: affects only the next snapshot
+  backup.region: affects only the next snapshot
+  backup.to: affects only the next snapshot
+  rollout.applyMode: affects only the next rollout; see rollout/test_first_configuration.py
+  rollout.workersAtOnce: affects only the next rollout
 
-# Keys of all platforms whose other value does not do the same everywhere.
+# Keys common to all platforms whose change has a different effect on some.
 different:
-  apiServer.loadBalancers: a cloud that makes the load balancer wants to know its address
-  architecture: the CPU types of Proxmox VE are of one
-  images.*.secureBoot: Scaleway has no signed images
-  nodes.*.otherLinks.*.dummy: a machine that the program makes has no port of that name
-  network.gateway: machines on Scaleway ask for their route, and the gateway is made with the address
+  apiServer.loadBalancers: a cloud that creates the load balancer needs its address
+  architecture: the CPU types of Proxmox VE are specific to one architecture
+  images.*.secureBoot: Scaleway has no Secure Boot images
+  nodes.*.otherLinks.*.dummy: a VM that the program creates has no interface of that name
+  network.gateway: Scaleway machines get their route over DHCP, and the gateway is created with this address

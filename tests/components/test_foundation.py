@@ -112,7 +112,7 @@ def test_cluster_can_use_foundation_in_same_stack() -> None:
 def test_cluster_that_mismatches_foundation_is_rejected() -> None:
     topology = cluster(ROOT / "Pulumi.staging.yaml")
     topology["platform"]["gateway"]["address"] = "203.0.113.99"
-    with pytest.raises(pulumi.RunError, match=r"platform\.gateway\.address: 203.0.113.99 is not the address of the"):
+    with pytest.raises(pulumi.RunError, match=r"platform\.gateway\.address: 203.0.113.99 differs from the foundation"):
         registered(topology, secrets=SECRETS, outputs=outputs)
     topology["platform"]["foundation"] = "staging"
     with pytest.raises(pulumi.RunError, match=r"platform\.foundation: staging is this stack, which has no foundation"):

@@ -100,9 +100,8 @@ def test_change_to_imported_machine_is_rejected_with_location() -> None:
         "nodes[0].memory: 8192 does not match small-controlplane, which has 4096; use the existing value"
         in errors_for_change({"memory": {"dedicated": 4096.0}}, {"memory": {"dedicated": 8192.0}})
     )
-    assert (
-        "platform.datastore: no value does not match small-controlplane, which has a different value"
-        in errors_for_change({"disks": [{}, {"size": 1}]}, {"disks": [{}]})
+    assert "platform.datastore: does not match small-controlplane, which has a different value" in errors_for_change(
+        {"disks": [{}, {"size": 1}]}, {"disks": [{}]}
     )
     assert "nodes[0].adopt: q35 does not match small-controlplane, which has pc for machine" in errors_for_change(
         {"machine": "pc"}, {"machine": "q35"}
