@@ -88,9 +88,7 @@ def run(options: argparse.Namespace) -> int:
     except ValueError as error:
         raise CliError(f"{stack.name}: {error}") from None
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
-    endpoints = [
-        address_map.known(str(address), PORT) or str(address) for address in topology.talosconfig_endpoints
-    ]
+    endpoints = [address_map.known(str(address), PORT) or str(address) for address in topology.talosconfig_endpoints]
     entry = _audit_entry(options, stack.name, topology, issued, account)
     audit_log = audit.note(entry)
     text = talosconfig(context, ca.crt, issued.pair, endpoints, nodes)

@@ -191,7 +191,7 @@ def _format_results(results: list[_StackResult], project_findings: tuple[Finding
             yield f"  {finding}"
     if project_findings:
         yield f"no stack: {_format_count(len(project_findings))}"
-        yield from (f"  {findings}" for findings in project_findings)
+        yield from (f"  {finding}" for finding in project_findings)
 
 
 def _format_count(count: int) -> str:

@@ -1,4 +1,4 @@
-"""A server of small charts, as public ones are: an index and archives."""
+"""A fake Helm repository: an index and small chart archives, served over HTTP."""
 
 import hashlib
 import io
@@ -13,18 +13,18 @@ from typing import Any
 import yaml
 
 
-class _Quiet(SimpleHTTPRequestHandler):
+class _QuietHandler(SimpleHTTPRequestHandler):
     def log_message(self, format: str, *args: Any) -> None:
-        """Say nothing."""
+        """Disable request logging."""
 
 
 class Charts:
-    """Serves a folder on this machine while its block runs."""
+    """Serves a folder on localhost, as a context manager."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._entries: dict[str, list[dict[str, Any]]] = {}
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_Quiet, directory=str(folder)))
+        self._server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_QuietHandler, directory=str(folder)))
         self.url = f"http://127.0.0.1:{self._server.server_port}"
 
     def __enter__(self) -> "Charts":
@@ -36,21 +36,18 @@ class Charts:
         self._server.server_close()
 
     def add(self, name: str, version: str = "1.0.0", /, **files: str) -> dict[str, Any]:
-        """Publish a chart with templates, and ``crds`` and ``values`` where they are given.
-
-        Returns what a stack file says of it.
-        """
-        about = {"apiVersion": "v2", "name": name, "version": version}
-        found = {"Chart.yaml": yaml.safe_dump(about), "values.yaml": files.pop("values", "")}
-        found |= {"crds/all.yaml": crds} if (crds := files.pop("crds", "")) else {}
-        found |= {f"templates/{each}.yaml": text for each, text in files.items()}
+        """Publish a chart and return its stack file entry. ``files`` are templates, plus ``crds`` and ``values``."""
+        metadata = {"apiVersion": "v2", "name": name, "version": version}
+        contents = {"Chart.yaml": yaml.safe_dump(metadata), "values.yaml": files.pop("values", "")}
+        contents |= {"crds/all.yaml": crds} if (crds := files.pop("crds", "")) else {}
+        contents |= {f"templates/{template}.yaml": text for template, text in files.items()}
         archive = self._folder / f"{name}-{version}.tgz"
         with tarfile.open(archive, "w:gz") as packed:
-            for path, text in found.items():
+            for path, text in contents.items():
                 entry = tarfile.TarInfo(f"{name}/{path}")
                 entry.size = len(text.encode())
                 packed.addfile(entry, io.BytesIO(text.encode()))
         digest = hashlib.sha256(archive.read_bytes()).hexdigest()
-        self._entries.setdefault(name, []).append({**about, "urls": [archive.name], "digest": digest})
+        self._entries.setdefault(name, []).append({**metadata, "urls": [archive.name], "digest": digest})
         (self._folder / "index.yaml").write_text(yaml.safe_dump({"apiVersion": "v1", "entries": self._entries}))
         return {"repository": self.url, "version": version, "digest": f"sha256:{digest}"}

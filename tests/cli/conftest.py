@@ -1,4 +1,4 @@
-"""A small checkout to run commands in."""
+"""Fixtures that run commands in a small project."""
 
 import shutil
 from collections.abc import Callable
@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets, talosconfig
-from tests.cli.fleet import Fleet
+from tests.cli.fake_nodes import FakeNodes
 
 ROOT = Path(__file__).parents[2]
 Run = Callable[..., tuple[int, str, str]]
@@ -17,7 +17,7 @@ Run = Callable[..., tuple[int, str, str]]
 
 @pytest.fixture
 def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The lab stack and the patches, but for those of other stacks, as the current folder."""
+    """Change to a project with the lab stack and the patches, except those specific to other stacks."""
     folder = tmp_path / "checkout"
     folder.mkdir()
     for name in ("Pulumi.yaml", "Pulumi.lab.yaml"):
@@ -35,15 +35,15 @@ def bundle() -> Bundle:
 
 
 @pytest.fixture
-def fleet(checkout: Path, bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> Fleet:
-    """Machines that run nothing yet, with a talosconfig in the checkout."""
+def fake_nodes(checkout: Path, bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> FakeNodes:
+    """Fake nodes without machine configs, and their talosconfig in the project."""
     client = client_certificate(bundle.os)
     credentials = Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode())
-    found = Fleet(checkout, bundle, credentials)
-    monkeypatch.setattr("talos_stacks.cli.state.read", found.state)
-    monkeypatch.setattr("talos_stacks.cli.running_configs.ask", found.ask)
+    nodes = FakeNodes(checkout, bundle, credentials)
+    monkeypatch.setattr("talos_stacks.cli.state.read", nodes.state)
+    monkeypatch.setattr("talos_stacks.cli.running_configs.ask", nodes.ask)
     (checkout / "talosconfig").write_text(talosconfig("lab", bundle.os.crt, client))
-    return found
+    return nodes
 
 
 @pytest.fixture
@@ -53,10 +53,10 @@ def run(capsys: pytest.CaptureFixture[str]) -> Run:
     def command(*arguments: str) -> tuple[int, str, str]:
         try:
             code = main(arguments)
-        except SystemExit as ended:
-            code = int(ended.code or 0)
-        said = capsys.readouterr()
-        assert "Traceback" not in said.err
-        return code, said.out, said.err
+        except SystemExit as exited:
+            code = int(exited.code or 0)
+        captured = capsys.readouterr()
+        assert "Traceback" not in captured.err
+        return code, captured.out, captured.err
 
     return command

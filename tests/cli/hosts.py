@@ -1,4 +1,4 @@
-"""GitHub and GitLab, as far as pipelines write to them."""
+"""A fake of the GitHub and GitLab APIs for comments and issues."""
 
 import json
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ TOKEN = "a-token-of-the-job"
 
 @dataclass
 class Api:
-    """Keeps what is written, by the path of its list, and who asked with what."""
+    """Stores posted items by collection path, and records the requests and their tokens."""
 
     url: str = ""
     texts: dict[str, list[dict[str, Any]]] = field(default_factory=dict)
@@ -24,21 +24,21 @@ class Api:
     tokens: set[str] = field(default_factory=set)
 
     def answer(self, method: str, path: str, headers: Message, body: dict[str, Any]) -> Any:
-        """Do what either of them does with one text."""
+        """Handle a request. An update requires that exactly one item exists."""
         self.calls.append((method, path))
         self.tokens.add(headers.get("PRIVATE-TOKEN") or headers["Authorization"].removeprefix("Bearer "))
         if method == "GET":
-            return [each for each in self.texts.get(path, []) if each.get("state") != "closed"]
+            return [item for item in self.texts.get(path, []) if item.get("state") != "closed"]
         if method == "POST":
-            made = {"id": 7, "number": 7, "iid": 7, **body}
-            self.texts.setdefault(path, []).append(made)
-            return made
-        (there,) = (each for texts in self.texts.values() for each in texts)
-        there |= body
-        return there
+            created = {"id": 7, "number": 7, "iid": 7, **body}
+            self.texts.setdefault(path, []).append(created)
+            return created
+        (existing,) = (item for texts in self.texts.values() for item in texts)
+        existing |= body
+        return existing
 
     def github(self, event: str) -> dict[str, str]:
-        """Return the variables of a job of GitHub; ``event`` is the file that says what it runs for."""
+        """Return the variables of a GitHub Actions job. ``event`` is the path of its event file."""
         return {
             "GITHUB_ACTIONS": "true",
             "GITHUB_API_URL": self.url,
@@ -48,7 +48,7 @@ class Api:
         }
 
     def gitlab(self) -> dict[str, str]:
-        """Return the variables of a job of GitLab."""
+        """Return the variables of a GitLab CI job."""
         return {
             "GITLAB_CI": "true",
             "CI_API_V4_URL": self.url,
@@ -60,22 +60,22 @@ class Api:
 
 @contextmanager
 def serving() -> Iterator[Api]:
-    """The API at an address of this machine, until the block ends."""
-    found = Api()
+    """Serve the API on localhost."""
+    api = Api()
 
     class Handler(BaseHTTPRequestHandler):
         def log_message(self, format: str, *args: Any) -> None:
-            """Say nothing."""
+            """Disable request logging."""
 
-        def _do(self) -> None:
+        def _handle(self) -> None:
             body = json.loads(self.rfile.read(int(self.headers.get("Content-Length") or 0)) or "{}")
-            answer = json.dumps(found.answer(self.command, urlsplit(self.path).path, self.headers, body)).encode()
+            answer = json.dumps(api.answer(self.command, urlsplit(self.path).path, self.headers, body)).encode()
             self.send_response(200)
             self.send_header("Content-Length", str(len(answer)))
             self.end_headers()
             self.wfile.write(answer)
 
-        do_GET = do_POST = do_PUT = do_PATCH = _do  # noqa: N815 - the names of http.server
+        do_GET = do_POST = do_PUT = do_PATCH = _handle  # noqa: N815 - http.server requires these names
 
-    with served(HTTPServer(("127.0.0.1", 0), Handler)) as found.url:
-        yield found
+    with served(HTTPServer(("127.0.0.1", 0), Handler)) as api.url:
+        yield api

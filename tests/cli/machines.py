@@ -1,4 +1,4 @@
-"""Commands against simulated machines with real etcd, in the test's own process."""
+"""Run commands in the test process against simulated nodes with real etcd."""
 
 import asyncio
 import io
@@ -22,7 +22,7 @@ IDENTITY = keys.new_identity()
 
 @dataclass
 class Commands:
-    """A stack file of a lab's machines, in a checkout of its own, and a state that has the lab's secrets."""
+    """A project whose stack describes a lab's nodes, with a fake Pulumi state that has the lab's secrets."""
 
     lab: Lab
     folder: Path
@@ -30,7 +30,7 @@ class Commands:
     config: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Write the checkout."""
+        """Write the project."""
         (self.folder / "patches").mkdir(parents=True)
         (self.folder / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
         network = self.lab.network
@@ -53,34 +53,34 @@ class Commands:
         }
         self.config["snapshotIdentity"] = IDENTITY
 
-    def known(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Let the commands find the state."""
+    def patch_state(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        """Make the commands read the fake state."""
         credentials = self.lab.credentials()
-        found = state.State(self.lab.secrets, credentials, self.config, client=credentials.crt)
-        monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: found)
+        stack_state = state.State(self.lab.secrets, credentials, self.config, client=credentials.crt)
+        monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: stack_state)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
 
-    async def reader(self, role: str = "os:reader") -> Path:
-        """A talosconfig of an os:reader, or of another role."""
+    async def write_talosconfig(self, role: str = "os:reader") -> Path:
+        """Write a talosconfig with a role, and return its path."""
         client = client_certificate(self.lab.secrets.os, role)
         path = self.folder / "reader.yaml"
         path.write_text(talosconfig("reader", self.lab.secrets.os.crt, client))
         return path
 
     async def run(self, *arguments: str) -> tuple[int, str, str]:
-        """Run a command beside the machines; return its exit code, stdout and stderr."""
+        """Run a command in a thread, so that the nodes keep serving. Return its exit code, stdout and stderr."""
         config = {"talos-stacks:cluster": self.cluster}
         (self.folder / "Pulumi.demo.yaml").write_text(yaml.safe_dump({"config": config}))
         out, err = io.StringIO(), io.StringIO()
-        given = [*arguments, "--stack", "demo", "--project", str(self.folder)]
+        argv = [*arguments, "--stack", "demo", "--project", str(self.folder)]
         with redirect_stdout(out), redirect_stderr(err):
-            code = await asyncio.to_thread(main, given)
+            code = await asyncio.to_thread(main, argv)
         assert "Traceback" not in err.getvalue()
         return code, out.getvalue(), err.getvalue()
 
     async def json(self, *arguments: str, code: int = 0) -> Any:
-        """Run it and return the JSON that it prints."""
-        ended, out, err = await self.run(*arguments, "--output", "json")
-        assert ended == code, out + err
+        """Run a command, check its exit code, and return its JSON output."""
+        exit_code, out, err = await self.run(*arguments, "--output", "json")
+        assert exit_code == code, out + err
         return json.loads(out)

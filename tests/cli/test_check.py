@@ -13,17 +13,17 @@ from tests.migration.kubeadm.clusters import configuration
 TAINT = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
 
 
-def test_every_stack_of_the_repo_is_checked_and_nothing_is_wrong(checkout: Path, run: Run) -> None:
+def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:
     for file in ROOT.glob("Pulumi.*.yaml"):
         shutil.copy(file, checkout)
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
     code, out, err = run("check")
     stacks = ("homelab", "lab", "openstack", "prod", "staging", "staging-foundation", "takeover")
-    assert code == 0 and out.splitlines() == [f"{name}: nothing is wrong" for name in stacks]
+    assert code == 0 and out.splitlines() == [f"{name}: no findings" for name in stacks]
     assert "machineSecrets is no secret of this stack, and a new cluster needs it" in err and len(err.splitlines()) == 1
 
 
-def test_findings_are_said_with_file_line_nodes_and_cure(checkout: Path, run: Run) -> None:
+def test_finding_shows_file_line_nodes_and_hint(checkout: Path, run: Run) -> None:
     (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
     code, out, _ = run("check", "--stack", "lab")
     assert code == 2
@@ -34,7 +34,7 @@ def test_findings_are_said_with_file_line_nodes_and_cure(checkout: Path, run: Ru
     ]
 
 
-def test_findings_as_json_have_stack_check_node_file_line_value_and_cure(checkout: Path, run: Run) -> None:
+def test_json_finding_has_all_keys(checkout: Path, run: Run) -> None:
     (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
     code, out, _ = run("check", "--output", "json")
     (finding,) = json.loads(out)["findings"]
@@ -54,7 +54,7 @@ def test_findings_as_json_have_stack_check_node_file_line_value_and_cure(checkou
     }
 
 
-def test_faults_of_the_stack_file_are_said_with_their_path(checkout: Path, run: Run) -> None:
+def test_stack_file_error_shows_its_path(checkout: Path, run: Run) -> None:
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text().replace("kubernetes: v1.36.2", "kubernetes: v1.99.0"))
     code, out, _ = run("check")
@@ -66,7 +66,7 @@ def test_faults_of_the_stack_file_are_said_with_their_path(checkout: Path, run: 
     assert (finding["path"], finding["value"]) == ("versions.kubernetes", "v1.99.0")
 
 
-def test_values_that_the_engine_reads_differently_are_said_with_their_lines(checkout: Path, run: Run) -> None:
+def test_values_that_pulumi_misreads_show_their_lines(checkout: Path, run: Run) -> None:
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text().replace("name: lab\n", "name: lab\n    data: { rack: 010, since: 2024-01-02 }\n"))
     code, out, _ = run("check")
@@ -81,7 +81,7 @@ def test_values_that_the_engine_reads_differently_are_said_with_their_lines(chec
     assert code == 1 and "Pulumi.lab.yaml:7: data.rack: 010 is 8" in err
 
 
-def test_a_value_that_is_read_differently_is_said_once(checkout: Path, run: Run) -> None:
+def test_misread_value_is_reported_once(checkout: Path, run: Run) -> None:
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text() + "    rollout: { timeout: 0600 }\n")
     code, out, _ = run("check")
@@ -92,28 +92,26 @@ def test_a_value_that_is_read_differently_is_said_once(checkout: Path, run: Run)
     ]
 
 
-def test_a_waived_finding_is_not_said(checkout: Path, run: Run) -> None:
+def test_waived_finding_is_not_reported(checkout: Path, run: Run) -> None:
     (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
     with (checkout / "Pulumi.lab.yaml").open("a") as file:
         file.write("    waivers: [{ check: worker-taint, reason: the cloud controller takes it away }]\n")
-    assert run("check")[:2] == (0, "lab: nothing is wrong\n")
+    assert run("check")[:2] == (0, "lab: no findings\n")
 
 
-def test_a_stack_that_is_not_there_is_an_error(checkout: Path, run: Run) -> None:
+def test_unknown_stack_is_an_error(checkout: Path, run: Run) -> None:
     code, out, err = run("check", "--stack", "nowhere")
     assert (code, out) == (1, "")
     assert err.startswith("error: there is no stack nowhere")
 
 
-def test_the_checks_are_listed_with_their_ids(checkout: Path, run: Run) -> None:
+def test_list_shows_all_check_ids(checkout: Path, run: Run) -> None:
     code, out, _ = run("check", "--list")
     assert code == 0
     assert [line.split()[0] for line in out.splitlines()] == list(CHECKS)
 
 
-def test_patches_for_a_node_a_zone_or_a_role_of_no_stack_are_found_where_all_stacks_are_known(
-    checkout: Path, run: Run
-) -> None:
+def test_patches_for_unknown_nodes_zones_and_roles_are_reported(checkout: Path, run: Run) -> None:
     for level in (
         "node/lab-worker-1",
         "role/sistem",
@@ -127,14 +125,14 @@ def test_patches_for_a_node_a_zone_or_a_role_of_no_stack_are_found_where_all_sta
     code, out, _ = run("check")
     assert code == 2
     assert out.splitlines() == [
-        "lab: nothing is wrong",
+        "lab: no findings",
         "no stack: 3 findings",
         "  patches/role/sistem: no stack has a role called sistem; call it system, or take it out",
         "  patches/zone/dc1: no stack has a zone called dc1; take it out",
         "  patches/node/lab-worker-1: no stack has a node called lab-worker-1; call it lab-worker-01, or take it out",
     ]
     code, out, _ = run("check", "--output", "json")
-    assert [(each["stack"], each["file"]) for each in json.loads(out)["findings"]] == [
+    assert [(item["stack"], item["file"]) for item in json.loads(out)["findings"]] == [
         (None, "patches/role/sistem"),
         (None, "patches/zone/dc1"),
         (None, "patches/node/lab-worker-1"),
@@ -142,7 +140,7 @@ def test_patches_for_a_node_a_zone_or_a_role_of_no_stack_are_found_where_all_sta
     assert run("check", "--stack", "lab")[0] == 0
 
 
-def test_nobody_is_blamed_for_nodes_of_a_stack_that_is_refused(checkout: Path, run: Run) -> None:
+def test_orphaned_patch_check_is_skipped_if_a_stack_is_invalid(checkout: Path, run: Run) -> None:
     (checkout / "patches/node/other").mkdir(parents=True)
     (checkout / "Pulumi.other.yaml").write_text("config:\n  talos-stacks:cluster: {}\n")
     code, out, _ = run("check")
@@ -155,7 +153,7 @@ def edit(checkout: Path, old: str, new: str) -> None:
     file.write_text(file.read_text().replace(old, new, 1))
 
 
-def test_json_names_every_node_and_holds_the_warnings(checkout: Path, run: Run) -> None:
+def test_json_lists_all_nodes_and_includes_warnings(checkout: Path, run: Run) -> None:
     (checkout / "patches/all/70-label.yaml").write_text('machine: {nodeLabels: {"bad key!": ""}}\n')
     edit(checkout, "generate: true", "importFrom: secrets.yaml")
     code, out, err = run("check", "--output", "json")
@@ -172,12 +170,12 @@ def test_json_names_every_node_and_holds_the_warnings(checkout: Path, run: Run) 
     assert warning["cure"] in err and code == 2
 
 
-def test_a_secret_that_a_patch_asks_for_and_the_stack_does_not_have(checkout: Path, run: Run) -> None:
+def test_missing_secret_used_by_a_patch_is_reported(checkout: Path, run: Run) -> None:
     (checkout / "patches/worker/70-own.yaml.j2").write_text("machine: {sysctls: {a: {{ secret('own') | flow }}}}\n")
     code, out, _ = run("check")
     assert code == 2
     assert out.splitlines()[1:] == [
-        "  Pulumi.lab.yaml: talos-stacks:own: is missing, and patches/worker/70-own.yaml.j2 asks for it;"
+        "  Pulumi.lab.yaml: talos-stacks:own: is missing, but patches/worker/70-own.yaml.j2 uses it;"
         " set it with `pulumi config set --secret own --stack lab`"
     ]
     code, out, err = run("check", "--without-secrets", "--output", "json")
@@ -189,26 +187,26 @@ def test_a_secret_that_a_patch_asks_for_and_the_stack_does_not_have(checkout: Pa
     edit(checkout, "talos-stacks:own", "talos-stacks:owm")
     assert [line.partition("; ")[2] for line in run("check")[1].splitlines()[1:]] == [
         "set it with `pulumi config set --secret own --stack lab`",
-        "write talos-stacks:own or take it out",
+        'did you mean "talos-stacks:own"?',
     ]
     edit(checkout, "config:\n", "environment: [shared]\nconfig:\n")
-    assert "asks for it" not in run("check")[1], "it may come from there"
+    assert "uses it" not in run("check")[1], "the environment may provide it"
 
 
-def test_keys_that_nothing_reads_are_said_and_those_of_other_projects_are_not(checkout: Path, run: Run) -> None:
+def test_unused_keys_are_reported_except_for_other_projects(checkout: Path, run: Run) -> None:
     edit(checkout, "config:\n", "config:\n  talos-stacks:clutser: x\n  pulumi:tags: {a: b}\n")
     code, out, _ = run("check")
     assert code == 2
     assert [line.split(":", 2)[2] for line in out.splitlines()[1:]] == [
-        " talos-stacks:clutser: is a key that nothing reads; write talos-stacks:cluster or take it out"
+        ' talos-stacks:clutser: is not used; did you mean "talos-stacks:cluster"?'
     ]
     edit(checkout, "talos-stacks:clutser", "talos-stacks:proxmoxApiToken")
     code, _, err = run("check")
-    assert code == 0, "it may be there before the patch that asks for it, and bare metal has no token"
-    assert err.endswith("talos-stacks:proxmoxApiToken: is a key that nothing reads; take it out\n")
+    assert code == 0, "only a warning, because a key may be set before the patch that uses it"
+    assert err.endswith("talos-stacks:proxmoxApiToken: is not used; remove it\n")
 
 
-def test_the_secrets_to_import_are_read_where_they_are_there(checkout: Path, run: Run) -> None:
+def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run) -> None:
     edit(checkout, "generate: true", "importFrom: secrets.yaml")
     code, _, err = run("check")
     assert code == 0
@@ -232,7 +230,7 @@ def test_the_secrets_to_import_are_read_where_they_are_there(checkout: Path, run
     assert "is not a regular file; write it into one" in run("check")[1]
 
 
-def test_a_kubeadm_pki_is_checked_where_it_is_there(checkout: Path, run: Run) -> None:
+def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     edit(checkout, "generate: true", "importFrom: pki")
     write(files := pki(), checkout / "pki")
     code, _, err = run("check")
@@ -251,7 +249,7 @@ def test_a_kubeadm_pki_is_checked_where_it_is_there(checkout: Path, run: Run) ->
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         (configuration(), "old.yaml: networking.dnsDomain: corp.test is what runs"),
         (configuration(), "old.yaml gives the apiServer --service-account-issuer, and cp-1 would run without"),
@@ -261,15 +259,15 @@ def test_a_kubeadm_pki_is_checked_where_it_is_there(checkout: Path, run: Run) ->
         ("{kind: ConfigMap, metadata: {name: kubeadm-config}, data: {ClusterConfiguration: {}}}", "and has 0"),
     ],
 )
-def test_the_configuration_of_kubeadm_is_checked_too(checkout: Path, run: Run, text: str, said: str) -> None:
+def test_kubeadm_configuration_is_validated(checkout: Path, run: Run, text: str, message: str) -> None:
     stack = (ROOT / "tests/topology/valid/kubeadm.yaml").read_text()
     (checkout / "Pulumi.lab.yaml").write_text(stack.replace("kubeadm:\n", "kubeadm:\n      configuration: old.yaml\n"))
     (checkout / "old.yaml").write_text(text)
     code, out, err = run("check")
-    assert code == 2 and said in out + err
+    assert code == 2 and message in out + err
 
 
-def test_evidence_and_waivers_of_a_preflight_are_checked_without_the_cluster(checkout: Path, run: Run) -> None:
+def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, run: Run) -> None:
     stack = (ROOT / "tests/topology/valid/kubeadm.yaml").read_text()
     preflight = "      evidence: evidence\n      waivers: [{check: clocks, reason: they are right}]\n"
     (checkout / "Pulumi.lab.yaml").write_text(stack.replace("    kubeadm:\n", f"    kubeadm:\n{preflight}"))
@@ -284,72 +282,72 @@ def test_evidence_and_waivers_of_a_preflight_are_checked_without_the_cluster(che
     assert "evidence/cp-1.yaml:2: is not YAML" in run("check")[1]
 
 
-def test_secrets_that_the_stack_keeps_need_no_file(checkout: Path, run: Run) -> None:
+def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> None:
     edit(checkout, "generate: true", "importFrom: machineSecrets")
     assert run("check") == (
         0,
-        "lab: nothing is wrong\n",
+        "lab: no findings\n",
         "warning: Pulumi.lab.yaml: secrets.importFrom: machineSecrets is no secret of this stack, and a new cluster"
         " needs it; make it with `talos-stacks kubeadm import` before the first `pulumi up`\n",
     )
     edit(checkout, "config:\n", "config:\n  talos-stacks:machineSecrets: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")
     edit(checkout, "importFrom: machineSecrets", "generate: true")
-    assert run("check")[2].endswith("talos-stacks:machineSecrets: is a key that nothing reads; take it out\n")
+    assert run("check")[2].endswith("talos-stacks:machineSecrets: is not used; remove it\n")
 
 
-def test_a_file_that_cannot_be_read_is_a_finding_of_its_stack_and_hides_no_other(checkout: Path, run: Run) -> None:
+def test_unreadable_stack_file_does_not_hide_other_findings(checkout: Path, run: Run) -> None:
     (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
     text = (checkout / "Pulumi.lab.yaml").read_text()
     for name, broken in {"a": "a: [\n", "b": text + text, "c": "config: {}\n", "d": "config: [a]\n"}.items():
         (checkout / f"Pulumi.{name}.yaml").write_text(broken)
     code, out, err = run("check")
     assert (code, err) == (2, "")
-    said = dict(line.strip().split(": ", 1) for line in out.splitlines())
-    assert said["lab"] == "1 finding" and said["a"] == "1 finding"
-    assert said["Pulumi.a.yaml:1"] == "is not YAML: did not find expected node content; correct the file"
+    by_location = dict(line.strip().split(": ", 1) for line in out.splitlines())
+    assert by_location["lab"] == "1 finding" and by_location["a"] == "1 finding"
+    assert by_location["Pulumi.a.yaml:1"] == "is not YAML: did not find expected node content; correct the file"
     second = len(text.splitlines()) + text.splitlines().index("config:") + 1
-    assert said[f"Pulumi.b.yaml:{second}"] == "is not YAML: the key config is there twice; correct the file"
+    assert by_location[f"Pulumi.b.yaml:{second}"] == "is not YAML: the key config is there twice; correct the file"
     code, out, _ = run("check", "--output", "json")
-    findings = {each["stack"]: each for each in json.loads(out)["findings"]}
+    findings = {item["stack"]: item for item in json.loads(out)["findings"]}
     assert list(findings) == ["a", "b", "c", "d", "lab"] and json.loads(out)["stacks"] == list(findings)
     assert (findings["a"]["file"], findings["a"]["line"]) == ("Pulumi.a.yaml", 1)
     assert findings["c"]["message"] == "has no key talos-stacks:cluster"
     assert run("check", "--stack", "a")[0] == 2
 
 
-def test_a_key_of_the_file_that_the_engine_does_not_know_is_said(checkout: Path, run: Run) -> None:
+def test_unknown_top_level_key_is_reported(checkout: Path, run: Run) -> None:
     edit(checkout, "config:\n", "enviroment: [shared]\nconfig:\n")
     code, out, _ = run("check")
     assert code == 2
     line = (checkout / "Pulumi.lab.yaml").read_text().splitlines().index("enviroment: [shared]") + 1
     assert out.splitlines()[1:] == [
-        f"  Pulumi.lab.yaml:{line}: enviroment: is not a key of a stack file; write environment or take it out"
+        f'  Pulumi.lab.yaml:{line}: enviroment: is not a valid top-level key; did you mean "environment"?'
     ]
 
 
-def test_what_is_wrong_with_the_file_and_with_patches_is_said_at_once(checkout: Path, run: Run) -> None:
+def test_stack_file_and_patch_errors_are_reported_together(checkout: Path, run: Run) -> None:
     edit(checkout, "config:\n", "config:\n  talos-stacks:clutser: x\n")
     (checkout / "patches/worker/70-taint.yaml").write_text(TAINT)
     (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
     (checkout / "patches/node/lab-worker-01/70-x.yaml.j2").write_text("{{ nothing }}\n")
-    said = run("check")[1].splitlines()[1:]
-    assert ["nothing is not defined" in line or "(lab-worker-02)" in line for line in said] == [True, True]
+    findings = run("check")[1].splitlines()[1:]
+    assert ["nothing is not defined" in line or "(lab-worker-02)" in line for line in findings] == [True, True]
 
 
-def test_what_talos_warns_of_is_said_and_is_no_finding(checkout: Path, run: Run) -> None:
+def test_talos_warning_is_not_a_finding(checkout: Path, run: Run) -> None:
     text = "machine: {network: {interfaces: [{interface: eth1, cidr: 10.9.0.1/24}]}}\n"
     (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
     (checkout / "patches/node/lab-worker-01/70-nic.yaml").write_text(text)
     code, out, err = run("check")
-    assert (code, out) == (0, "lab: nothing is wrong\n")
+    assert (code, out) == (0, "lab: no findings\n")
     assert err.startswith(
         "warning: Pulumi.lab.yaml: patches/node/lab-worker-01/70-nic.yaml:1 (lab-worker-01): machine.network eth1:"
         " cidr is deprecated: use addresses;"
     )
 
 
-def test_a_file_whose_name_no_stack_can_have_is_said(checkout: Path, run: Run) -> None:
+def test_invalid_stack_name_in_file_name_is_reported(checkout: Path, run: Run) -> None:
     (checkout / "Pulumi.lab.yaml").rename(checkout / "Pulumi.My Stack.yaml")
     code, out, _ = run("check")
     assert code == 2

@@ -1,4 +1,4 @@
-"""What a pipeline says: one comment for each stack, one issue for each title."""
+"""`talos-stacks comment`: one comment per stack, and one issue per title."""
 
 import json
 from collections.abc import Iterator
@@ -12,13 +12,13 @@ from tests.cli.hosts import TOKEN, Api, serving
 
 @pytest.fixture
 def api() -> Iterator[Api]:
-    with serving() as found:
-        yield found
+    with serving() as server:
+        yield server
 
 
 @pytest.fixture(params=["github", "gitlab"])
 def pipeline(request: pytest.FixtureRequest, api: Api, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The variables of a job that runs for the merge request 3."""
+    """Set the variables of a CI job for merge request 3."""
     event = tmp_path / "event.json"
     event.write_text(json.dumps({"pull_request": {"number": 3}}))
     variables = {"github": api.github(str(event)), "gitlab": api.gitlab()}
@@ -30,39 +30,39 @@ def pipeline(request: pytest.FixtureRequest, api: Api, tmp_path: Path, monkeypat
     return str(request.param)
 
 
-def written(tmp_path: Path, text: str) -> str:
+def write_text(tmp_path: Path, text: str) -> str:
     file = tmp_path / "text.md"
     file.write_text(text)
     return str(file)
 
 
-def test_a_comment_takes_the_place_of_the_one_before(pipeline: str, api: Api, tmp_path: Path) -> None:
+def test_second_comment_updates_the_first(pipeline: str, api: Api, tmp_path: Path) -> None:
     for text in ("<!-- prod -->\none", "<!-- prod -->\ntwo"):
-        assert main(["comment", written(tmp_path, text)]) == 0
+        assert main(["comment", write_text(tmp_path, text)]) == 0
     path = {"github": "/repos/we/clusters/issues/3/comments", "gitlab": "/projects/12/merge_requests/3/notes"}[pipeline]
-    assert [each["body"] for each in api.texts[path]] == ["<!-- prod -->\ntwo"]
-    one = {"github": ("PATCH", "/repos/we/clusters/issues/comments/7"), "gitlab": ("PUT", f"{path}/7")}[pipeline]
-    assert api.calls == [("GET", path), ("POST", path), ("GET", path), one]
+    assert [item["body"] for item in api.texts[path]] == ["<!-- prod -->\ntwo"]
+    update = {"github": ("PATCH", "/repos/we/clusters/issues/comments/7"), "gitlab": ("PUT", f"{path}/7")}[pipeline]
+    assert api.calls == [("GET", path), ("POST", path), ("GET", path), update]
     assert api.tokens == {TOKEN}
 
 
-def test_an_issue_is_there_as_long_as_there_is_something_to_say(pipeline: str, api: Api, tmp_path: Path) -> None:
+def test_issue_is_created_updated_and_closed(pipeline: str, api: Api, tmp_path: Path) -> None:
     for text in ("one drifts", "two drift", ""):
-        assert main(["comment", written(tmp_path, text), "--issue", "Drift of prod"]) == 0
+        assert main(["comment", write_text(tmp_path, text), "--issue", "Drift of prod"]) == 0
     ((issue,),) = api.texts.values()
     body = {"github": "body", "gitlab": "description"}[pipeline]
     assert (issue["title"], issue[body]) == ("Drift of prod", "two drift")
     assert (issue["state"], issue["state_event"]) == ("closed", "close")  # each host reads its own
 
 
-def test_what_a_job_lacks_is_named_and_the_token_never_shown(
+def test_errors_name_the_cause_but_never_the_token(
     pipeline: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     name = {"github": "GITHUB_API_URL", "gitlab": "CI_API_V4_URL"}[pipeline]
     monkeypatch.setenv(name, "http://127.0.0.1:1")
-    assert main(["comment", written(tmp_path, "text")]) == 1
-    said = capsys.readouterr().err
-    assert "does not answer: ConnectError" in said and TOKEN not in said
+    assert main(["comment", write_text(tmp_path, "text")]) == 1
+    err = capsys.readouterr().err
+    assert "cannot reach http://127.0.0.1:1: ConnectError" in err and TOKEN not in err
     monkeypatch.delenv(name)
-    assert main(["comment", written(tmp_path, "text")]) == 1
+    assert main(["comment", write_text(tmp_path, "text")]) == 1
     assert f"{name} is not set in this job" in capsys.readouterr().err

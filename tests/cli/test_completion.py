@@ -1,4 +1,4 @@
-"""What a shell completes, asked of a real one, and the man page."""
+"""Shell completion, tested in a real Bash, and the man page."""
 
 import subprocess
 from pathlib import Path
@@ -22,15 +22,15 @@ def test_bash_completes_commands_stacks_and_options(
 ) -> None:
     code, script, _ = run("completion", "bash")
     assert code == 0
-    asked = f"COMP_WORDS=({' '.join(typed)}); COMP_CWORD={len(typed) - 1}; COMP_LINE='{' '.join(typed)}'"
-    shell = ["bash", "-c", f'{script}\n{asked}\n_shtab_talos_stacks\nprintf "%s\\n" "${{COMPREPLY[@]}}"']
+    variables = f"COMP_WORDS=({' '.join(typed)}); COMP_CWORD={len(typed) - 1}; COMP_LINE='{' '.join(typed)}'"
+    shell = ["bash", "-c", f'{script}\n{variables}\n_shtab_talos_stacks\nprintf "%s\\n" "${{COMPREPLY[@]}}"']
     assert subprocess.run(shell, cwd=checkout, capture_output=True, text=True).stdout.splitlines() == completed
 
 
-def test_the_man_page_has_every_command_and_option() -> None:
+def test_man_page_has_every_command_and_option() -> None:
     page = (ROOT / "docs/talos-stacks.1").read_text().replace("\\-", "-")
     assert [name for name in COMMANDS if f"talos-stacks {name}" not in page] == []
     (commands,) = (action for action in parser()._actions if action.dest == "command")
     assert isinstance(commands.choices, dict)
-    options = {option for each in commands.choices.values() for option in each._option_string_actions}
+    options = {option for subparser in commands.choices.values() for option in subparser._option_string_actions}
     assert sorted(option for option in options if option not in page) == [], "make man"

@@ -11,7 +11,7 @@ from talos_stacks.cli.running_configs import Answer
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
 from tests.cli.conftest import Run
-from tests.cli.fleet import Fleet
+from tests.cli.fake_nodes import FakeNodes
 
 PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 SECRET = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
@@ -24,12 +24,12 @@ def git(folder: Path, *arguments: str) -> None:
 
 
 class TestFolders:
-    def test_the_same_is_no_difference(self, run: Run, checkout: Path) -> None:
+    def test_identical_renderings_have_no_difference(self, run: Run, checkout: Path) -> None:
         for name in ("a", "b"):
             assert run("render", "--stack", "lab", "--out", name)[0] == 0
         assert run("diff", "--from", "a", "--to", "b") == (0, "no difference (5 nodes)\n", "")
 
-    def test_each_change_has_its_file_and_what_is_lost_comes_first(self, run: Run, checkout: Path) -> None:
+    def test_changes_name_their_file_and_removals_come_first(self, run: Run, checkout: Path) -> None:
         own = checkout / "patches/worker/70-own.yaml"
         own.write_text(PATCH)
         assert run("render", "--stack", "lab", "--out", "a", "--origins")[0] == 0
@@ -49,7 +49,7 @@ class TestFolders:
             "1 of 1 nodes differ",
         ]
 
-    def test_without_origins_on_both_sides_no_file_is_named(self, run: Run, checkout: Path) -> None:
+    def test_no_file_is_named_if_one_side_lacks_origins(self, run: Run, checkout: Path) -> None:
         own = checkout / "patches/worker/70-own.yaml"
         own.write_text(PATCH)
         assert run("render", "--stack", "lab", "--out", "a", "--no-origins")[0] == 0
@@ -60,12 +60,12 @@ class TestFolders:
             assert code == 2 and f'  {sign} machine.sysctls["vm.max_map_count"]: {values}\n' in out
             assert "patches/" not in out and "no file sets it" not in out
 
-    def test_nodes_on_one_side_alone(self, run: Run, checkout: Path) -> None:
+    def test_nodes_on_one_side_only_are_reported(self, run: Run, checkout: Path) -> None:
         assert run("render", "--stack", "lab", "--out", "a")[0] == 0
         assert run("render", "--stack", "lab", "--out", "b", "--node", "lab-worker-01")[0] == 0
         code, out, _ = run("diff", "--from", "b", "--to", "a", "--output", "json")
         assert code == 2
-        assert [each["node"] for each in json.loads(out)["nodes"] if each["only"] == "new"] == [
+        assert [item["node"] for item in json.loads(out)["nodes"] if item["only"] == "new"] == [
             "lab-controlplane-01",
             "lab-controlplane-02",
             "lab-controlplane-03",
@@ -75,21 +75,23 @@ class TestFolders:
     @pytest.mark.parametrize(
         ("arguments", "message"),
         [
-            (("--from", "a"), "belong together"),
+            (("--from", "a"), "must be used together"),
             (("--from", "a", "--to", "b", "--from-rev", "main"), "cannot be combined"),
-            (("--from", "patches", "--to", "patches"), "holds no rendering"),
+            (("--from", "patches", "--to", "patches"), "contains no rendering"),
             (("--to-rev", "main"), "--to-rev needs --from-rev"),
         ],
     )
-    def test_what_cannot_be_compared(self, arguments: tuple[str, ...], message: str, run: Run, checkout: Path) -> None:
+    def test_invalid_option_combinations_are_rejected(
+        self, arguments: tuple[str, ...], message: str, run: Run, checkout: Path
+    ) -> None:
         code, out, err = run("diff", *arguments)
         assert (code, out) == (1, "") and message in err and err.count("\n") == 1
 
-    def test_a_rendering_that_was_broken(self, run: Run, checkout: Path) -> None:
+    def test_corrupt_rendering_is_rejected(self, run: Run, checkout: Path) -> None:
         assert run("render", "--stack", "lab", "--out", "a", "--origins")[0] == 0
         (checkout / "a/lab-worker-01/origins.json").write_text("{")
         code, _, err = run("diff", "--from", "a", "--to", "a")
-        assert code == 1 and "make it again" in err
+        assert code == 1 and "render it again" in err
 
 
 class TestRevisions:
@@ -100,7 +102,7 @@ class TestRevisions:
         git(checkout, "commit", "-q", "-m", "one")
         return checkout
 
-    def test_a_revision_against_the_working_tree(self, run: Run, repository: Path) -> None:
+    def test_revision_is_compared_with_the_working_tree(self, run: Run, repository: Path) -> None:
         assert run("diff", "--from-rev", "main") == (0, "no difference (5 nodes)\n", "")
         (repository / "patches/controlplane/70-own.yaml").write_text(PATCH)
         code, out, err = run("diff", "--from-rev", "HEAD", "--node", "lab-controlplane-02")
@@ -111,16 +113,16 @@ class TestRevisions:
             "1 of 1 nodes differ",
         ]
 
-    def test_two_revisions_and_the_work_tree_stays(self, run: Run, repository: Path) -> None:
+    def test_comparing_two_revisions_leaves_the_working_tree_alone(self, run: Run, repository: Path) -> None:
         own = repository / "patches/worker/70-own.yaml"
         own.write_text(PATCH)
         git(repository, "add", ".")
         git(repository, "commit", "-q", "-m", "two")
         own.write_text("machine: [\n")
         code, out, _ = run("diff", "--stack", "lab", "--from-rev", "HEAD~1", "--to-rev", "HEAD", "--output", "json")
-        found = {each["node"]: each["changes"] for each in json.loads(out)["nodes"]}
-        assert code == 2 and found["lab-controlplane-01"] == []
-        assert found["lab-worker-02"] == [
+        changes = {item["node"]: item["changes"] for item in json.loads(out)["nodes"]}
+        assert code == 2 and changes["lab-controlplane-01"] == []
+        assert changes["lab-worker-02"] == [
             {
                 "path": 'machine.sysctls["vm.max_map_count"]',
                 "kind": "added",
@@ -131,13 +133,13 @@ class TestRevisions:
         ]
         assert own.read_text() == "machine: [\n"
 
-    def test_a_stack_that_is_new(self, run: Run, repository: Path) -> None:
+    def test_new_stack_shows_whole_nodes_as_added(self, run: Run, repository: Path) -> None:
         text = (repository / "Pulumi.lab.yaml").read_text()
         (repository / "Pulumi.other.yaml").write_text(text)
         code, out, _ = run("diff", "--from-rev", "main", "--stack", "other")
         assert code == 2 and "lab-worker-01: + the whole node" in out
 
-    def test_of_several_stacks_each_node_is_named_with_its_own(self, run: Run, repository: Path) -> None:
+    def test_nodes_are_prefixed_with_their_stack_if_there_are_several(self, run: Run, repository: Path) -> None:
         (repository / "Pulumi.other.yaml").write_text((repository / "Pulumi.lab.yaml").read_text())
         git(repository, "add", ".")
         git(repository, "commit", "-q", "-m", "two")
@@ -152,7 +154,7 @@ class TestRevisions:
             "4 of 10 nodes differ",
         ]
 
-    def test_links_are_followed_in_a_revision_as_in_the_working_tree(self, run: Run, repository: Path) -> None:
+    def test_symlinks_are_followed_only_inside_the_repository(self, run: Run, repository: Path) -> None:
         (repository / "shared").mkdir()
         (repository / "shared/own.yaml").write_text(PATCH)
         (repository / "patches/worker/70-own.yaml").symlink_to("../../shared/own.yaml")
@@ -164,34 +166,37 @@ class TestRevisions:
         git(repository, "add", ".")
         git(repository, "commit", "-q", "-m", "a link out")
         code, out, err = run("diff", "--from-rev", "HEAD")
-        assert (code, out) == (1, "") and "HEAD: patches/worker/71-own.yaml is a link out of the repository" in err
+        assert (code, out) == (
+            1,
+            "",
+        ) and "HEAD: patches/worker/71-own.yaml is a link that points outside the repository" in err
 
     @pytest.mark.parametrize("revision", ["nothing", "--output=/tmp/x", "main:Pulumi.yaml"])
-    def test_what_is_no_revision(self, revision: str, run: Run, repository: Path) -> None:
+    def test_invalid_revision_is_rejected(self, revision: str, run: Run, repository: Path) -> None:
         code, out, err = run("diff", f"--from-rev={revision}")
         assert (code, out) == (1, "") and "is not a revision" in err
 
-    def test_faults_of_a_revision_name_it(self, run: Run, repository: Path) -> None:
+    def test_stack_errors_name_their_revision(self, run: Run, repository: Path) -> None:
         (repository / "patches/all/70-own.yaml.j2").write_text("a: {{ node.ip6 }}\n")
         code, _, err = run("diff", "--from-rev", "main")
         assert code == 1 and "error: working tree: Pulumi.lab.yaml: " in err
 
 
-class TestMachines:
-    """Against machines that answer from memory; tests/e2e does the same in the lab."""
+class TestRunningNodes:
+    """Compare with fake nodes. tests/e2e does the same in the lab."""
 
     @pytest.fixture
-    def machines(self, checkout: Path, fleet: Fleet) -> dict[str, str]:
-        """What each machine runs: what the checkout says now, with the secrets."""
+    def machines(self, checkout: Path, fake_nodes: FakeNodes) -> dict[str, str]:
+        """The running machine configs, which match the files and contain a secret."""
         (checkout / "patches/worker/71-secret.yaml.j2").write_text(SECRET)
-        fleet.secrets["own"] = "old-hunter2"
-        fleet.apply()
-        return fleet.texts
+        fake_nodes.secrets["own"] = "old-hunter2"
+        fake_nodes.apply()
+        return fake_nodes.texts
 
-    def test_what_was_just_applied_is_no_difference(self, run: Run, machines: dict[str, str]) -> None:
+    def test_applied_config_has_no_difference(self, run: Run, machines: dict[str, str]) -> None:
         assert run("diff") == (0, "no difference (5 nodes)\n", "")
 
-    def test_an_edit_is_shown_with_its_file(self, run: Run, checkout: Path, machines: dict[str, str]) -> None:
+    def test_new_patch_is_shown_with_its_file(self, run: Run, checkout: Path, machines: dict[str, str]) -> None:
         (checkout / "patches/worker/70-own.yaml").write_text(PATCH)
         code, out, err = run("diff", "--stack", "lab")
         line = '  + machine.sysctls["vm.max_map_count"]: "262144"  patches/worker/70-own.yaml:3'
@@ -204,14 +209,16 @@ class TestMachines:
             "2 of 5 nodes differ",
         ]
 
-    def test_a_changed_secret_is_told_and_never_shown(self, run: Run, machines: dict[str, str], fleet: Fleet) -> None:
-        fleet.secrets["own"] = "new-hunter2"
+    def test_changed_secret_is_reported_but_not_shown(
+        self, run: Run, machines: dict[str, str], fake_nodes: FakeNodes
+    ) -> None:
+        fake_nodes.secrets["own"] = "new-hunter2"
         for output in ("text", "json"):
             code, out, err = run("diff", "--node", "lab-worker-01", "--output", output)
             assert code == 2 and "hunter2" not in out + err
             assert "vm.own" in out and "secret" in out and "patches/worker/71-secret.yaml.j2:3" in out
 
-    def test_other_machine_secrets_are_told_and_never_shown(
+    def test_changed_machine_secret_is_reported_but_not_shown(
         self, run: Run, machines: dict[str, str], bundle: Bundle
     ) -> None:
         name = "lab-controlplane-01"
@@ -222,16 +229,14 @@ class TestMachines:
         assert out.splitlines()[1].startswith("  ~ machine.token (secret): changed  Talos defaults for controlplane")
         assert bundle.trustd_token not in out + err and other.trustd_token not in out + err
 
-    def test_what_nobody_sets_any_more(self, run: Run, machines: dict[str, str]) -> None:
+    def test_value_set_by_no_file_is_reported_as_removed(self, run: Run, machines: dict[str, str]) -> None:
         machines["lab-worker-01"] = machines["lab-worker-01"].replace(
             "    sysctls:\n", "    sysctls:\n        vm.x: '1'\n"
         )
         code, out, _ = run("diff", "--node", "lab-worker-01")
         assert code == 2 and '  - machine.sysctls["vm.x"] (not shown)  no file sets it\n' in out
 
-    def test_what_a_living_machine_does_not_read_again_is_said(
-        self, run: Run, machines: dict[str, str], checkout: Path
-    ) -> None:
+    def test_change_to_a_read_once_field_is_flagged(self, run: Run, machines: dict[str, str], checkout: Path) -> None:
         text = "machine:\n  kubelet:\n    extraConfig:\n      registerWithTaints: [{key: gpu, effect: NoSchedule}]\n"
         (checkout / "patches/worker/70-own.yaml").write_text(text)
         field = "machine.kubelet.extraConfig.registerWithTaints"
@@ -243,7 +248,7 @@ class TestMachines:
         (node,) = json.loads(out)["nodes"]
         assert node["readOnce"] == [{"path": field, "consequence": consequence}]
 
-    def test_a_secret_that_is_not_compared_is_not_said_to_be_read_once(
+    def test_uncompared_secret_is_not_flagged_as_read_once(
         self, run: Run, machines: dict[str, str], bundle: Bundle, checkout: Path
     ) -> None:
         name = "lab-controlplane-01"
@@ -251,10 +256,10 @@ class TestMachines:
             machines[name] = machines[name].replace("clusterName: lab", "clusterName: old")
             machines[name] = machines[name].replace(bundle.cluster_id, "b3RoZXI=")
             _, out, _ = run("diff", "--node", name, "--output", "json", *options)
-            said = [each["path"] for each in json.loads(out)["nodes"][0]["readOnce"]]
-            assert said == ["cluster.clusterName", *(() if options else ("cluster.id",))]
+            paths = [item["path"] for item in json.loads(out)["nodes"][0]["readOnce"]]
+            assert paths == ["cluster.clusterName", *(() if options else ("cluster.id",))]
 
-    def test_a_machine_that_does_not_answer_is_an_error_and_the_others_are_shown(
+    def test_unreachable_node_is_an_error_but_others_are_shown(
         self, run: Run, checkout: Path, machines: dict[str, str]
     ) -> None:
         (checkout / "patches/worker/70-own.yaml").write_text(PATCH)
@@ -268,36 +273,38 @@ class TestMachines:
         [({}, "make up STACK=lab"), ({"lab-worker-01": "urn:x$y"}, "pulumi up --refresh --stack lab")],
         ids=["never had one", "was reset"],
     )
-    def test_a_machine_without_a_configuration_is_told_with_the_command_that_gives_it_one(
+    def test_unconfigured_node_error_names_the_command_to_run(
         self,
         applied: dict[str, str],
         cure: str,
         run: Run,
         machines: dict[str, str],
-        fleet: Fleet,
+        fake_nodes: FakeNodes,
         monkeypatch: pytest.MonkeyPatch,
     ) -> None:
-        monkeypatch.setattr("talos_stacks.cli.state.read", lambda stack: replace(fleet.state(stack), applied=applied))
+        monkeypatch.setattr(
+            "talos_stacks.cli.state.read", lambda stack: replace(fake_nodes.state(stack), applied=applied)
+        )
         monkeypatch.setattr(
             "talos_stacks.cli.running_configs.ask",
             lambda nodes, _: [Answer(nodes[0], error="it is in maintenance mode", waits=True)],
         )
         _, _, err = run("diff", "--node", "lab-worker-01")
         assert err.startswith(
-            f"error: lab-worker-01: it is in maintenance mode: `{cure}` gives it one (docs/operations"
+            f"error: lab-worker-01: it is in maintenance mode; run `{cure}` to configure it (docs/operations"
         )
 
-    def test_where_no_machine_answers_nothing_is_said_to_be_the_same(self, run: Run, machines: dict[str, str]) -> None:
+    def test_no_summary_is_printed_if_all_nodes_are_unreachable(self, run: Run, machines: dict[str, str]) -> None:
         del machines["lab-worker-01"]
         assert run("diff", "--node", "lab-worker-01") == (1, "", "error: lab-worker-01: it is off\n")
 
-    def test_a_value_of_the_stack_file_has_its_line(self, run: Run, machines: dict[str, str], checkout: Path) -> None:
+    def test_value_from_the_stack_file_shows_its_line(self, run: Run, machines: dict[str, str], checkout: Path) -> None:
         name = "lab-worker-01"
         machines[name] = machines[name].replace("clusterName: lab", "clusterName: before")
         code, out, _ = run("diff", "--node", name)
         assert code == 2 and "  ~ cluster.clusterName: before -> lab  Pulumi.lab.yaml:6\n" in out
 
-    def test_with_a_talosconfig_secrets_are_not_compared(
+    def test_secrets_are_not_compared_with_a_talosconfig(
         self, run: Run, machines: dict[str, str], monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr("talos_stacks.cli.state.read", None)
@@ -308,14 +315,14 @@ class TestMachines:
     @pytest.mark.parametrize(
         "text", ["", "a: [", "context: x\ncontexts: {}\n", "context: x\ncontexts: {x: {ca: '%'}}\n"]
     )
-    def test_what_is_no_talosconfig(self, text: str, tmp_path: Path) -> None:
+    def test_invalid_talosconfig_is_rejected(self, text: str, tmp_path: Path) -> None:
         path = tmp_path / "talosconfig"
         path.write_text(text)
         with pytest.raises(CliError, match="is not a talosconfig"):
             running_configs.talosconfig(path)
 
 
-def test_a_talosconfig_gives_credentials(tmp_path: Path) -> None:
+def test_talosconfig_provides_credentials(tmp_path: Path) -> None:
     path = tmp_path / "talosconfig"
     path.write_text(talosconfig("lab", "the ca", KeyPair("the crt", "the key")))
     assert running_configs.talosconfig(path) == Credentials(b"the ca", b"the crt", b"the key")

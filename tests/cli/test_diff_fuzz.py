@@ -1,15 +1,15 @@
-"""Secrets at places and in forms that nobody thought of: whatever is compared, no part of one is printed."""
+"""Fuzz `diff` with secrets in unusual fields and forms. No part of a secret may be printed."""
 
 import random
 
 import pytest
 
 from tests.cli.conftest import Run
-from tests.cli.fleet import Fleet
+from tests.cli.fake_nodes import FakeNodes
 
 WORD = "correcthorse"
 FORMS = ("", " ~ 'x'", " | default('y')", " | string")
-"""What a template makes of a secret."""
+"""Template expressions that are applied to the secret."""
 PLACES = [
     'machine: {{sysctls: {{a: "{}"}}}}\n',
     'machine: {{nodeAnnotations: {{a: "{}", b: plain}}}}\n',
@@ -37,36 +37,36 @@ PLACES = [
 @pytest.mark.parametrize(
     "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(8, 32))]
 )
-def test_no_part_of_a_secret_is_printed(seed: int, run: Run, fleet: Fleet) -> None:
-    chosen = random.Random(seed)
-    forms = chosen.sample(FORMS, 2)
+def test_no_part_of_a_secret_is_printed(seed: int, run: Run, fake_nodes: FakeNodes) -> None:
+    rng = random.Random(seed)
+    forms = rng.sample(FORMS, 2)
     old, new = (
         place.format(*[f'{{{{ secret("pw"){form} }}}}'] * 2)
-        for place, form in zip(chosen.sample(PLACES, 2), forms, strict=True)
+        for place, form in zip(rng.sample(PLACES, 2), forms, strict=True)
     )
-    patch = fleet.checkout / "patches/controlplane/71-own.yaml.j2"
+    patch = fake_nodes.checkout / "patches/controlplane/71-own.yaml.j2"
 
     def compare(*arguments: str) -> None:
-        _, out, err = run("diff", *arguments, "--output", chosen.choice(["text", "json"]))
-        said = (out + err).casefold()
-        assert not any(WORD[at : at + 5] in said for at in range(len(WORD) - 4)), (old, new, arguments, out)
+        _, out, err = run("diff", *arguments, "--output", rng.choice(["text", "json"]))
+        output = (out + err).casefold()
+        assert not any(WORD[at : at + 5] in output for at in range(len(WORD) - 4)), (old, new, arguments, out)
 
-    def against_machines() -> None:
+    def compare_with_nodes() -> None:
         compare("--node", "lab-controlplane-01")
         compare("--node", "lab-controlplane-01", "--talosconfig", "talosconfig")
 
-    fleet.secrets["pw"] = WORD
+    fake_nodes.secrets["pw"] = WORD
     for name, text in {"a": old, "b": new, "c": "machine: {sysctls: {b: plain}}\n"}.items():
         patch.write_text(text)
         if name == "a":
-            fleet.apply()
+            fake_nodes.apply()
         assert run("render", "--stack", "lab", "--show-secrets", "--out", name)[0] == 0
-        against_machines()
+        compare_with_nodes()
     for left, right in ("ab", "ba", "bc", "ca"):
         compare("--from", left, "--to", right)
-    fleet.secrets["pw"] = "quite-another"
+    fake_nodes.secrets["pw"] = "quite-another"
     patch.write_text(old)
-    against_machines()
-    fleet.secrets.clear()
+    compare_with_nodes()
+    fake_nodes.secrets.clear()
     patch.unlink()
-    against_machines()
+    compare_with_nodes()

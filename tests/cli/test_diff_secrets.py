@@ -1,4 +1,4 @@
-"""`diff` shows a value when it is known to come from no secret, and no other."""
+"""`diff` shows a value only if it cannot come from a secret."""
 
 import json
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.conftest import Run
-from tests.cli.fleet import Fleet
+from tests.cli.fake_nodes import FakeNodes
 
 SECRET = "correcthorse"
 QUOTED = 'battery"staple\\x'
@@ -14,8 +14,8 @@ PATCH = Path("patches/controlplane/71-own.yaml.j2")
 NODE = ("--node", "lab-controlplane-01")
 
 
-def said(run: Run, *arguments: str) -> str:
-    """What diff says as text and as JSON; no part of a secret is in it."""
+def checked_diff(run: Run, *arguments: str) -> str:
+    """Return the text output, after checking that neither text nor JSON contains part of a secret."""
     texts = []
     for output in ("text", "json"):
         code, out, err = run("diff", *arguments, "--output", output)
@@ -33,15 +33,15 @@ def changes(run: Run, *arguments: str) -> dict[str, dict[str, object]]:
 
 
 @pytest.fixture
-def live(fleet: Fleet) -> Fleet:
-    """Machines with secrets at places that nobody would take for one."""
-    fleet.secrets |= {"pw": SECRET, "quoted": QUOTED}
-    return fleet
+def nodes(fake_nodes: FakeNodes) -> FakeNodes:
+    """Fake nodes whose stack has two secrets."""
+    fake_nodes.secrets |= {"pw": SECRET, "quoted": QUOTED}
+    return fake_nodes
 
 
-def apply(fleet: Fleet, text: str) -> None:
-    (fleet.checkout / PATCH).write_text(text)
-    fleet.apply()
+def apply(fake_nodes: FakeNodes, text: str) -> None:
+    (fake_nodes.checkout / PATCH).write_text(text)
+    fake_nodes.apply()
 
 
 SECRETS = [
@@ -68,72 +68,72 @@ environment: [A=1]
 
 
 @pytest.mark.parametrize("patch", SECRETS)
-def test_a_patch_with_a_secret_that_is_gone(patch: str, run: Run, live: Fleet) -> None:
-    apply(live, patch)
-    (live.checkout / PATCH).unlink()
-    assert "lab-controlplane-01: " in said(run, *NODE)
-    assert "lab-controlplane-01: " in said(run, *NODE, "--talosconfig", "talosconfig")
-    live.secrets.clear()  # and the value with it
-    assert "lab-controlplane-01: " in said(run, *NODE)
+def test_secret_from_a_removed_patch_stays_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
+    apply(nodes, patch)
+    (nodes.checkout / PATCH).unlink()
+    assert "lab-controlplane-01: " in checked_diff(run, *NODE)
+    assert "lab-controlplane-01: " in checked_diff(run, *NODE, "--talosconfig", "talosconfig")
+    nodes.secrets.clear()  # and the value with it
+    assert "lab-controlplane-01: " in checked_diff(run, *NODE)
 
 
-def test_a_secret_that_was_a_key_or_a_name(run: Run, live: Fleet) -> None:
+def test_secret_used_as_key_or_name_stays_hidden(run: Run, nodes: FakeNodes) -> None:
     for patch, expected in {KEY: "machine.nodeLabels (secret)", NAME: "ExtensionServiceConfig/(secret"}.items():
-        apply(live, patch)
-        (live.checkout / PATCH).unlink()
-        assert expected in said(run, *NODE)
+        apply(nodes, patch)
+        (nodes.checkout / PATCH).unlink()
+        assert expected in checked_diff(run, *NODE)
 
 
 @pytest.mark.parametrize("patch", [*SECRETS, KEY, NAME])
-def test_a_patch_with_a_secret_that_is_new(patch: str, run: Run, live: Fleet) -> None:
-    live.apply()
-    (live.checkout / PATCH).write_text(patch)
-    assert "lab-controlplane-01: " in said(run, *NODE) and "(secret)" in said(run, *NODE)
+def test_secret_from_a_new_patch_stays_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
+    nodes.apply()
+    (nodes.checkout / PATCH).write_text(patch)
+    assert "lab-controlplane-01: " in checked_diff(run, *NODE) and "(secret)" in checked_diff(run, *NODE)
 
 
 @pytest.mark.parametrize("patch", [*SECRETS, KEY, NAME])
-def test_a_secret_that_is_another_now(patch: str, run: Run, live: Fleet) -> None:
-    apply(live, patch)
-    live.secrets |= {"pw": "new-value-of-it", "quoted": "another"}
-    assert "(secret)" in said(run, *NODE)
-    assert run("diff", *NODE, "--talosconfig", "talosconfig")[:2] == (0, "no difference (1 nodes)\n")
+def test_changed_secret_stays_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
+    apply(nodes, patch)
+    nodes.secrets |= {"pw": "new-value-of-it", "quoted": "another"}
+    assert "(secret)" in checked_diff(run, *NODE)
+    assert run("diff", *NODE, "--talosconfig", "talosconfig")[:2] == (0, "no difference (1 node)\n")
 
 
 @pytest.mark.parametrize("patch", [*SECRETS, KEY, NAME])
-def test_renderings_that_show_secrets(patch: str, run: Run, live: Fleet) -> None:
+def test_secrets_in_plaintext_renderings_stay_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
     assert run("render", "--stack", "lab", "--show-secrets", "--out", "a")[0] == 0
-    (live.checkout / PATCH).write_text(patch)
+    (nodes.checkout / PATCH).write_text(patch)
     assert run("render", "--stack", "lab", "--show-secrets", "--out", "b")[0] == 0
-    live.secrets |= {"pw": "new-value-of-it", "quoted": "another"}
+    nodes.secrets |= {"pw": "new-value-of-it", "quoted": "another"}
     assert run("render", "--stack", "lab", "--show-secrets", "--out", "c")[0] == 0
     for old, new in ("ab", "ba", "bc"):
-        out = said(run, *NODE, "--from", old, "--to", new)
-        assert "new-value" not in out and "another" not in out.replace("another order", "")
+        out = checked_diff(run, *NODE, "--from", old, "--to", new)
+        assert "new-value" not in out and "another" not in out
 
 
-def test_a_list_with_a_secret_that_grows(run: Run, live: Fleet) -> None:
+def test_new_item_next_to_a_secret_in_a_list_is_shown(run: Run, nodes: FakeNodes) -> None:
     manifests = 'cluster: {{extraManifests: ["https://m.example/?t={{{{ secret("pw") }}}}"{}]}}\n'
-    apply(live, manifests.format(""))
-    (live.checkout / PATCH).write_text(manifests.format(', "https://n.example"'))
-    assert "+ cluster.extraManifests[1]: https://n.example" in said(run, *NODE)
-    assert "+ cluster.extraManifests[1]: https://n.example" in said(run, *NODE, "--talosconfig", "talosconfig")
-    live.secrets["pw"] = "other"
-    out = said(run, *NODE)
+    apply(nodes, manifests.format(""))
+    (nodes.checkout / PATCH).write_text(manifests.format(', "https://n.example"'))
+    assert "+ cluster.extraManifests[1]: https://n.example" in checked_diff(run, *NODE)
+    assert "+ cluster.extraManifests[1]: https://n.example" in checked_diff(run, *NODE, "--talosconfig", "talosconfig")
+    nodes.secrets["pw"] = "other"
+    out = checked_diff(run, *NODE)
     assert "- cluster.extraManifests[0] (secret)" in out and ": https://n.example " in out
 
 
-def test_a_secret_that_is_a_number(run: Run, live: Fleet) -> None:
-    live.secrets["pw"] = "7302941856"
-    apply(live, 'machine: {sysctls: {a: "{{ secret("pw") }}", b: "{{ secret("pw") }}7"}}\n')
-    (live.checkout / PATCH).write_text("machine: {sysctls: {a: '1'}}\n")
-    found = changes(run, *NODE)
-    assert "old" not in found["machine.sysctls.a"] and "old" not in found["machine.sysctls.b"]
-    assert found["machine.sysctls.a"]["new"] == "1"
+def test_numeric_secret_stays_hidden(run: Run, nodes: FakeNodes) -> None:
+    nodes.secrets["pw"] = "7302941856"
+    apply(nodes, 'machine: {sysctls: {a: "{{ secret("pw") }}", b: "{{ secret("pw") }}7"}}\n')
+    (nodes.checkout / PATCH).write_text("machine: {sysctls: {a: '1'}}\n")
+    by_path = changes(run, *NODE)
+    assert "old" not in by_path["machine.sysctls.a"] and "old" not in by_path["machine.sysctls.b"]
+    assert by_path["machine.sysctls.a"]["new"] == "1"
 
 
-def test_a_template_that_looks_into_a_secret_is_refused(run: Run, live: Fleet) -> None:
-    live.apply()
-    (live.checkout / PATCH).write_text("machine: {sysctls: {a: \"{{ {'40960': secret('pw')}[secret('pw')] }}\"}}\n")
+def test_template_that_inspects_a_secret_is_rejected(run: Run, nodes: FakeNodes) -> None:
+    nodes.apply()
+    (nodes.checkout / PATCH).write_text("machine: {sysctls: {a: \"{{ {'40960': secret('pw')}[secret('pw')] }}\"}}\n")
     code, out, err = run("diff", *NODE)
     assert (code, out) == (1, "") and "looks into the value of a secret or changes it" in err and SECRET not in err
 
@@ -146,15 +146,15 @@ ORDINARY = """machine:
 """
 
 
-def test_ordinary_values_of_a_machine_are_shown(run: Run, live: Fleet) -> None:
-    live.apply()
-    text = (live.checkout / "Pulumi.lab.yaml").read_text()
+def test_public_fields_of_a_running_node_are_shown(run: Run, nodes: FakeNodes) -> None:
+    nodes.apply()
+    text = (nodes.checkout / "Pulumi.lab.yaml").read_text()
     name = "lab-controlplane-01"
-    live.texts[name] = live.texts[name].replace("clusterName: lab", "clusterName: before")
-    (live.checkout / "Pulumi.lab.yaml").write_text(text)
-    live.texts[name] = live.texts[name].replace("127.0.10.11", "127.0.10.99")
-    found = changes(run, *NODE)
-    assert found["cluster.clusterName"] | {"cause": ""} == {
+    nodes.texts[name] = nodes.texts[name].replace("clusterName: lab", "clusterName: before")
+    (nodes.checkout / "Pulumi.lab.yaml").write_text(text)
+    nodes.texts[name] = nodes.texts[name].replace("127.0.10.11", "127.0.10.99")
+    by_path = changes(run, *NODE)
+    assert by_path["cluster.clusterName"] | {"cause": ""} == {
         "path": "cluster.clusterName",
         "kind": "changed",
         "secret": False,
@@ -162,24 +162,24 @@ def test_ordinary_values_of_a_machine_are_shown(run: Run, live: Fleet) -> None:
         "new": "lab",
         "cause": "",
     }
-    certificate = found["machine.certSANs[0]"]
-    assert certificate["new"] == "127.0.10.11" and "old" not in certificate, "free text of a machine may be a secret"
+    certificate = by_path["machine.certSANs[0]"]
+    assert certificate["new"] == "127.0.10.11" and "old" not in certificate, "free text on a node may be a secret"
 
 
-def test_what_a_patch_set_and_no_longer_sets(run: Run, live: Fleet) -> None:
+def test_free_text_that_no_patch_sets_is_not_shown(run: Run, nodes: FakeNodes) -> None:
     apply(
-        live,
+        nodes,
         ORDINARY.replace("  kubelet: {image: ghcr.io/siderolabs/kubelet:v1.36.1, extraArgs", "  kubelet: {extraArgs"),
     )
-    (live.checkout / PATCH).write_text("machine: {nodeLabels: {tier: silver}}\n")
-    out = said(run, *NODE)
+    (nodes.checkout / PATCH).write_text("machine: {nodeLabels: {tier: silver}}\n")
+    out = checked_diff(run, *NODE)
     assert '- machine.sysctls["vm.max_map_count"] (not shown)  no file sets it' in out
     assert "- machine.kubelet.extraArgs.v (not shown)" in out
     assert "- machine.certSANs[1] (not shown)" in out and "- machine.certSANs[2] (not shown)" in out
     assert "~ machine.nodeLabels.tier: (not shown) -> silver" in out
 
 
-def test_between_files_everything_plain_is_shown(run: Run, checkout: Path) -> None:
+def test_plain_values_are_shown_between_renderings(run: Run, checkout: Path) -> None:
     (checkout / PATCH).write_text("machine: {nodeLabels: {tier: gold}, env: {no_proxy: a.example}}\n")
     assert run("render", "--stack", "lab", "--out", "a")[0] == 0
     (checkout / PATCH).write_text("machine: {nodeLabels: {tier: silver}}\n")

@@ -1,4 +1,4 @@
-"""`doctor`: what a run would lack, each with what to do; a cluster in the lab has nothing to complain of."""
+"""`talos-stacks doctor`: each problem is reported with its fix."""
 
 import json
 import os
@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli import plugins as known
+from talos_stacks.cli import plugins as provider_plugins
 from talos_stacks.cli.doctor.machine import engine, environment, plugins
 from talos_stacks.cli.doctor.network import clock
 from talos_stacks.cli.doctor.proxy import proxy
@@ -24,55 +24,55 @@ from tests.e2e.support.small import small
 
 
 @pytest.fixture(autouse=True)
-def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody is logged in, and the Image Factory is out of reach."""
+def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Log out of Pulumi, and make the Image Factory unreachable."""
 
-    def nobody(*_: object, **__: object) -> None:
-        raise OSError("no way there")
+    def fail(*_: object, **__: object) -> None:
+        raise OSError("no route")
 
-    monkeypatch.setattr(urllib.request, "urlopen", nobody)
+    monkeypatch.setattr(urllib.request, "urlopen", fail)
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
     monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)
 
 
-def looked(run: Run, *arguments: str) -> dict[str, Any]:
+def diagnose(run: Run, *arguments: str) -> dict[str, Any]:
     code, out, _ = run("doctor", "--output", "json", *arguments)
     assert code == 2
-    return {each["what"]: each for each in json.loads(out)}
+    return {item["what"]: item for item in json.loads(out)}
 
 
-def test_each_thing_that_will_not_work_comes_with_its_cure(checkout: Path, run: Run) -> None:
-    seen = looked(run)
-    assert seen["engine"]["state"] == "good"
-    assert seen["backend"]["state"] == "bad" and "login s3://BUCKET`" in seen["backend"]["cure"]
-    assert seen["program"] == {
+def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
+    results = diagnose(run)
+    assert results["engine"]["state"] == "good"
+    assert results["backend"]["state"] == "bad" and "login s3://BUCKET`" in results["backend"]["cure"]
+    assert results["program"] == {
         "what": "program",
         "state": "bad",
-        "says": f"{checkout} has no .venv, which the engine runs",
+        "says": f"{checkout} has no .venv, which Pulumi runs the program in",
         "cure": "make setup",
     }
-    assert seen["image factory"]["says"] == "https://factory.talos.dev does not answer: no way there"
+    assert results["image factory"]["says"] == "cannot reach https://factory.talos.dev: no route"
 
 
-def test_a_stack_that_is_not_in_the_backend_is_said_once(
+def test_missing_stack_is_reported_once(
     checkout: Path, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "state").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
-    monkeypatch.setattr("talos_stacks.cli.doctor.network._hears", lambda _: True)
-    seen = looked(run, "--stack", "lab")
-    assert seen["backend"]["state"] == "notice" and "on this machine alone" in seen["backend"]["says"]
-    assert seen["stack"]["state"] == "bad" and seen["stack"]["cure"].endswith(" stack init lab")
-    assert "secrets" not in seen and seen["machines"]["says"] == "all 5 answer"
+    monkeypatch.setattr("talos_stacks.cli.doctor.network._is_reachable", lambda _: True)
+    results = diagnose(run, "--stack", "lab")
+    assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["says"]
+    assert results["stack"]["state"] == "bad" and results["stack"]["cure"].endswith(" stack init lab")
+    assert "secrets" not in results and results["machines"]["says"] == "all 5 are reachable"
 
 
-def test_a_plugin_is_on_path_or_the_engine_has_it_or_will_fetch_it(
+def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(
     checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     on_path = tmp_path / "bin/pulumi-resource-talos"
-    older, right = (
+    older, matching = (
         tmp_path / f"home/plugins/resource-openstack-v{number}/pulumi-resource-openstack"
-        for number in ("1.0.0", known.package_version("openstack"))
+        for number in ("1.0.0", provider_plugins.package_version("openstack"))
     )
     for file in (on_path, older):
         file.parent.mkdir(parents=True)
@@ -81,39 +81,39 @@ def test_a_plugin_is_on_path_or_the_engine_has_it_or_will_fetch_it(
     subject = Subject(checkout, None, load(small("openstack")))
     talos, openstack = plugins(subject)
     assert (talos.state, talos.says) == ("good", str(on_path))
-    assert openstack.state == "notice" and "5.5.3 is not installed: the first run fetches it" in openstack.says
+    assert openstack.state == "notice" and "5.5.3 is not installed; the first run downloads it" in openstack.says
     assert "`make bundle`" in openstack.cure
-    right.parent.mkdir()
-    older.rename(right)
-    assert [(each.what, each.says) for each in plugins(subject)][1:] == [("plugin openstack", str(right))]
+    matching.parent.mkdir()
+    older.rename(matching)
+    assert [(item.what, item.says) for item in plugins(subject)][1:] == [("plugin openstack", str(matching))]
 
 
 @pytest.mark.parametrize(("off", "state"), [(0, "good"), (-400, "bad"), (400, "bad")])
-def test_the_clock_is_compared(off: int, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    answer = Message()
-    answer["Date"] = formatdate(1_800_000_000 + off, usegmt=True)
+def test_clock_skew_is_detected(off: int, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    headers = Message()
+    headers["Date"] = formatdate(1_800_000_000 + off, usegmt=True)
 
-    class Answered(SimpleNamespace):
-        def __enter__(self) -> "Answered":
+    class Response(SimpleNamespace):
+        def __enter__(self) -> "Response":
             return self
 
         def __exit__(self, *_: object) -> None:
             pass
 
-    monkeypatch.setattr(urllib.request, "urlopen", lambda *_, **__: Answered(headers=answer))
+    monkeypatch.setattr(urllib.request, "urlopen", lambda *_, **__: Response(headers=headers))
     monkeypatch.setattr("time.time", lambda: 1_800_000_000.0)
-    _, seen = clock(Subject(tmp_path, None, None))
-    assert (seen.what, seen.state) == ("clock", state)
+    _, result = clock(Subject(tmp_path, None, None))
+    assert (result.what, result.state) == ("clock", state)
 
 
 @pytest.mark.parametrize(
     "source", ["==99.0", " @ https://git.example.net/v99.0/talos_stacks-99.0-py3-none-any.whl#sha256=1"]
 )
-def test_another_program_than_the_project_asks_for_is_said(source: str, tmp_path: Path) -> None:
+def test_version_other_than_the_pinned_one_is_reported(source: str, tmp_path: Path) -> None:
     (tmp_path / ".venv").symlink_to(sys.prefix)
     (tmp_path / "requirements.txt").write_text(f"talos-stacks{source}\n")
-    (seen,) = environment(Subject(tmp_path, None, None))
-    assert seen.state == "bad" and "requirements.txt asks for 99.0" in seen.says
+    (result,) = environment(Subject(tmp_path, None, None))
+    assert result.state == "bad" and "requirements.txt pins 99.0" in result.says
 
 
 def test_virtualenv_without_pip_is_reported(tmp_path):
@@ -146,4 +146,4 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
 )
 def test_proxy_for_the_nodes_or_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", variables)
-    assert [seen.state for seen in proxy(Subject(tmp_path, None, load(small("proxmox"))))] == states
+    assert [result.state for result in proxy(Subject(tmp_path, None, load(small("proxmox"))))] == states

@@ -1,4 +1,4 @@
-"""Pictures of topologies: what is in them, and that the committed ones are those of today's stack files."""
+"""Topology diagrams: their content, and that the committed ones are up to date."""
 
 import json
 from pathlib import Path
@@ -18,37 +18,37 @@ from tests.topology.stacks import valid
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def test_the_committed_pictures_are_those_of_the_stack_files() -> None:
+def test_committed_diagrams_match_the_stack_files() -> None:
     current = draw.document([file for name in stacks(ROOT) if (file := read(name, ROOT)).has_cluster])
-    assert (ROOT / draw.DOCUMENT).read_text() == current, "docs/topologies.md is old: make draw"
+    assert (ROOT / draw.DOCUMENT).read_text() == current, "docs/topologies.md is outdated; run make draw"
 
 
-def test_zones_hold_their_machines_and_say_what_stays_without_them() -> None:
-    drawn = picture(load(valid("three-sites")))
-    lines = drawn.mermaid().splitlines()
-    zone = lines.index('    subgraph zone2["dc3<br/>without it 2 of 3 control planes stay"]')
+def test_zone_shows_its_nodes_and_the_effect_of_losing_it() -> None:
+    diagram = picture(load(valid("three-sites")))
+    lines = diagram.mermaid().splitlines()
+    zone = lines.index('    subgraph zone2["dc3<br/>without it, 2 of 3 control planes remain"]')
     assert lines[zone + 1].strip() == 'controlplane2x0["dc3-cp-01<br/>10.3.0.11"]:::controlplane'
     assert lines[zone + 2] == "    end"
-    assert "dc3 has 1 of 3 control planes; losing it leaves 2, and a majority is 2" in drawn.text()
+    assert "dc3 has 1 of 3 control planes; losing it leaves 2, and a majority is 2" in diagram.text()
 
 
-def test_every_machine_is_in_every_form() -> None:
+def test_every_node_is_in_every_format() -> None:
     topology = load(valid("three-sites"))
-    drawn = picture(topology)
-    for form in (drawn.mermaid(), drawn.text(), json.dumps(drawn.value())):
+    diagram = picture(topology)
+    for form in (diagram.mermaid(), diagram.text(), json.dumps(diagram.value())):
         for node in topology.nodes:
             assert form.count(f"{node.name}") >= 1
             assert str(node.address) in form
 
 
 @pytest.mark.parametrize(
-    ("changes", "words", "arrow"),
+    ("changes", "description", "arrow"),
     [
         ({}, "the VIP 192.168.1.120, which one control plane holds", "entry -.-> controlplane0x0"),
         ({"network__vip": None}, "the control plane itself", "api --> controlplane0x0"),
         (
             {"network__vip": None, "endpoint": "https://k8s.example.net:6443"},
-            "a name that leads to the control planes",
+            "a DNS name that resolves to the control planes",
             "api --> controlplane0x0",
         ),
         (
@@ -62,13 +62,13 @@ def test_every_machine_is_in_every_form() -> None:
         ),
     ],
 )
-def test_the_way_to_the_api_is_drawn(changes: dict[str, Any], words: str, arrow: str) -> None:
-    drawn = picture(stack(**changes))
-    assert words in drawn.text()
-    assert arrow in drawn.mermaid()
+def test_api_endpoint_is_drawn(changes: dict[str, Any], description: str, arrow: str) -> None:
+    diagram = picture(stack(**changes))
+    assert description in diagram.text()
+    assert arrow in diagram.mermaid()
 
 
-def test_a_crowd_of_workers_is_one_box() -> None:
+def test_many_workers_share_one_box() -> None:
     raw = valid("three-sites")
     worker = next(node for node in raw["nodes"] if node["name"] == "dc2-worker-05")
     raw["nodes"] += [
@@ -80,31 +80,31 @@ def test_a_crowd_of_workers_is_one_box() -> None:
     assert CROWD < 29
 
 
-def test_text_and_json_are_for_all_stacks_or_one(capsys: pytest.CaptureFixture[str]) -> None:
+def test_text_and_json_cover_all_stacks_or_one(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["draw", "--output", "text"]) == 0
     everything = capsys.readouterr().out
     assert all(f"{name}: Talos v" in everything for name in stacks(ROOT) if read(name, ROOT).has_cluster)
     assert main(["draw", "--stack", "homelab", "--output", "json"]) == 0
-    (drawn,) = json.loads(capsys.readouterr().out)
-    assert drawn["endpoint"] == {"url": "https://192.168.1.120:6443", "by": "VIP", "addresses": ["192.168.1.120"]}
-    assert [node["name"] for node in drawn["zones"][0]["nodes"]][2] == "talos-gpu-01"
+    (diagram,) = json.loads(capsys.readouterr().out)
+    assert diagram["endpoint"] == {"url": "https://192.168.1.120:6443", "by": "VIP", "addresses": ["192.168.1.120"]}
+    assert [node["name"] for node in diagram["zones"][0]["nodes"]][2] == "talos-gpu-01"
 
 
-def test_write_is_for_all_stacks(capsys: pytest.CaptureFixture[str]) -> None:
+def test_write_rejects_the_stack_option(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["draw", "--stack", "homelab", "--write"]) == 1
-    assert "--write draws all stacks; leave --stack out" in capsys.readouterr().err
+    assert "--write draws all stacks; omit --stack" in capsys.readouterr().err
 
 
-def test_the_schema_is_printed_as_it_is_committed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_printed_schema_matches_the_committed_one(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["schema"]) == 0
     assert capsys.readouterr().out == (ROOT / schema.FILE).read_text()
 
 
-def test_faults_of_the_stack_file_are_said_with_their_lines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_stack_file_errors_show_their_lines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "patches").mkdir()
     (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
     text = (ROOT / "Pulumi.lab.yaml").read_text().replace("role: worker", "role: servant", 1)
     (tmp_path / "Pulumi.lab.yaml").write_text(text)
-    line = next(number for number, each in enumerate(text.splitlines(), 1) if "servant" in each)
+    line = next(number for number, item in enumerate(text.splitlines(), 1) if "servant" in item)
     assert main(["draw", "--project", str(tmp_path)]) == 1
     assert f"Pulumi.lab.yaml:{line}: nodes[3].role: " in capsys.readouterr().err

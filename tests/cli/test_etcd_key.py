@@ -1,4 +1,4 @@
-"""The key of snapshots is rotated, with the real engine."""
+"""Rotation of the snapshot key, with the real Pulumi CLI."""
 
 import shutil
 from pathlib import Path
@@ -13,17 +13,17 @@ from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from tests.cli.conftest import ROOT
 
 
-def test_a_new_key_takes_the_place_of_the_old_one_which_still_reads(
+def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    old, safe = keys.new_identity(), keys.recipient_of(keys.new_identity())
+    old, second_recipient = keys.new_identity(), keys.recipient_of(keys.new_identity())
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "of this test")
     (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
     (tmp_path / "patches").mkdir()
     with Path(shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path)).open("a") as file:
-        file.write(f"    backup: {{ recipients: [{safe}, {keys.recipient_of(old)}], to: backups }}\n")
+        file.write(f"    backup: {{ recipients: [{second_recipient}, {keys.recipient_of(old)}], to: backups }}\n")
     stack = stackfile.read("lab", tmp_path)
     backend.create(stack)
     backend.set_secret(stack, IDENTITY, old)
@@ -33,7 +33,7 @@ def test_a_new_key_takes_the_place_of_the_old_one_which_still_reads(
     out, err = capsys.readouterr()
     new = out.strip()
     assert new != keys.recipient_of(old)
-    assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [safe, new]
+    assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [second_recipient, new]
     assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
     identities = keys.identities(backend.config(stack)[IDENTITY])
     for recipient in keys.recipients([new, keys.recipient_of(old)]):

@@ -6,7 +6,7 @@ from tests.cli.conftest import Run
 KUBEPRISM = "patches/all/31-kubeprism.yaml.j2"
 
 
-def test_a_value_with_what_it_overrode(run: Run, checkout: Path) -> None:
+def test_value_shows_what_it_overrode(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml").write_text("machine:\n  features:\n    kubePrism:\n      port: 7446\n")
     code, out, _ = run("explain", "lab-worker-01", "machine.features.kubePrism.port")
     assert code == 0
@@ -18,7 +18,7 @@ def test_a_value_with_what_it_overrode(run: Run, checkout: Path) -> None:
     ]
 
 
-def test_a_list_with_the_origin_of_each_entry(run: Run, checkout: Path) -> None:
+def test_list_shows_the_origin_of_each_item(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml").write_text("machine:\n  certSANs: [own.example]\n")
     code, out, _ = run("explain", "lab-worker-01", "machine.certSANs")
     assert code == 0
@@ -30,7 +30,7 @@ def test_a_list_with_the_origin_of_each_entry(run: Run, checkout: Path) -> None:
     ]
 
 
-def test_a_document_with_a_kind(run: Run, checkout: Path) -> None:
+def test_path_can_name_a_document_kind(run: Run, checkout: Path) -> None:
     code, out, _ = run("explain", "lab-worker-01", "HostnameConfig:hostname", "--output", "json")
     assert code == 0
     (entry,) = json.loads(out)["entries"]
@@ -38,7 +38,7 @@ def test_a_document_with_a_kind(run: Run, checkout: Path) -> None:
     assert entry["steps"][-1]["file"] == "patches/all/10-hostname.yaml.j2" and entry["steps"][-1]["line"] == 6
 
 
-def test_what_was_deleted(run: Run, checkout: Path) -> None:
+def test_deleted_value_is_explained(run: Run, checkout: Path) -> None:
     text = "machine:\n  features:\n    hostDNS:\n      $patch: delete\n"
     (checkout / "patches/worker/70-own.yaml").write_text(text)
     code, out, _ = run("explain", "lab-worker-01", "machine.features.hostDNS.enabled")
@@ -50,11 +50,11 @@ def test_what_was_deleted(run: Run, checkout: Path) -> None:
     ]
 
 
-def test_what_was_deleted_is_found_with_and_without_brackets(run: Run, checkout: Path) -> None:
+def test_deleted_key_is_found_with_or_without_brackets(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml").write_text("machine:\n  sysctls:\n    vm.a: '1'\n    vm.b: '1'\n")
     (checkout / "patches/worker/71-own.yaml").write_text("machine:\n  sysctls:\n    vm.a:\n      $patch: delete\n")
-    for place in ("machine.sysctls.vm.a", 'machine.sysctls["vm.a"]', "machine.sysctls[vm.a]"):
-        code, out, _ = run("explain", "lab-worker-01", place)
+    for path in ("machine.sysctls.vm.a", 'machine.sysctls["vm.a"]', "machine.sysctls[vm.a]"):
+        code, out, _ = run("explain", "lab-worker-01", path)
         assert code == 0
         assert out.splitlines() == [
             'machine.sysctls["vm.a"]: deleted',
@@ -68,7 +68,7 @@ def test_what_was_deleted_is_found_with_and_without_brackets(run: Run, checkout:
     ]
 
 
-def test_secrets_are_marks(run: Run, checkout: Path) -> None:
+def test_secrets_are_shown_as_placeholders(run: Run, checkout: Path) -> None:
     patch = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
     (checkout / "patches/worker/70-own.yaml.j2").write_text(patch)
     _, out, _ = run("explain", "lab-worker-01", "machine.token")
@@ -77,30 +77,30 @@ def test_secrets_are_marks(run: Run, checkout: Path) -> None:
     assert [step["value"] for step in json.loads(out)["entries"][0]["steps"]] == ["<secret own>"]
 
 
-def test_an_unknown_path_names_near_ones(run: Run, checkout: Path) -> None:
+def test_unknown_path_suggests_similar_ones(run: Run, checkout: Path) -> None:
     code, out, err = run("explain", "lab-worker-01", "machine.instal.disk")
     assert (code, out) == (1, "")
-    assert "near it: machine.install.disk" in err and err.count("\n") == 1
+    assert "similar paths: machine.install.disk" in err and err.count("\n") == 1
 
 
-def test_a_dot_at_the_end_means_what_is_below(run: Run, checkout: Path) -> None:
+def test_trailing_dot_is_ignored(run: Run, checkout: Path) -> None:
     assert run("explain", "lab-worker-01", "machine.install.") == run("explain", "lab-worker-01", "machine.install")
 
 
-def test_an_unknown_node_names_near_ones(run: Run, checkout: Path) -> None:
+def test_unknown_node_suggests_similar_ones(run: Run, checkout: Path) -> None:
     code, _, err = run("explain", "lab-worker-1", "machine.type")
     assert code == 1 and "lab-worker-01" in err
 
 
-def test_faults_of_the_stack_are_all_told(run: Run, checkout: Path) -> None:
+def test_all_stack_errors_are_reported(run: Run, checkout: Path) -> None:
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(file.read_text().replace("kubernetes: v1.36.2", "kubernetes: v1.99.0\n      colour: blue"))
     code, _, err = run("explain", "lab-worker-01", "machine.type")
     assert code == 1
-    assert err.startswith("error: Pulumi.lab.yaml: 2 faults\n") and "v1.99.0" in err and "colour" in err
+    assert err.startswith("error: Pulumi.lab.yaml: 2 errors\n") and "v1.99.0" in err and "colour" in err
 
 
-def test_passwords_that_stand_in_a_patch_are_hidden(run: Run, checkout: Path) -> None:
+def test_plaintext_passwords_in_patches_are_hidden(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml").write_text(
         "machine:\n"
         "  registries: {config: {r.example: {auth: {username: jane, password: hunter2}}}}\n"
@@ -122,7 +122,7 @@ def test_passwords_that_stand_in_a_patch_are_hidden(run: Run, checkout: Path) ->
     ]
 
 
-def test_what_the_stack_file_gives_has_its_line(run: Run, checkout: Path) -> None:
+def test_generated_values_point_to_the_stack_file_line(run: Run, checkout: Path) -> None:
     lines = (checkout / "Pulumi.lab.yaml").read_text().splitlines()
 
     def line(text: str) -> int:
@@ -142,7 +142,7 @@ def test_what_the_stack_file_gives_has_its_line(run: Run, checkout: Path) -> Non
     assert (step["file"], step["line"]) == ("Pulumi.lab.yaml", line("name: lab"))
 
 
-def test_rights_of_files_are_written_as_everywhere(run: Run, checkout: Path) -> None:
+def test_file_permissions_are_shown_in_octal(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml").write_text(
         "machine: {files: [{path: /var/x, op: create, permissions: 0o600, content: a}]}\n"
     )

@@ -1,4 +1,4 @@
-"""What `check` says of foundations, and of clusters that stand on one."""
+"""`check` for foundations, and for the clusters that use one."""
 
 import re
 import shutil
@@ -9,7 +9,7 @@ import yaml
 from tests.cli.conftest import ROOT, Run
 
 
-def staging(checkout: Path, name: str = "staging") -> None:
+def copy_staging(checkout: Path, name: str = "staging") -> None:
     """Copy the cluster and its foundation under another name."""
     for part in ("", "-foundation"):
         text = (ROOT / f"Pulumi.staging{part}.yaml").read_text()
@@ -22,20 +22,18 @@ def edit(file: Path, old: str, new: str) -> None:
     file.write_text(text.replace(old, new))
 
 
-def test_a_second_environment_is_a_second_file_of_each(checkout: Path, run: Run) -> None:
+def test_copied_cluster_and_foundation_pass_check(checkout: Path, run: Run) -> None:
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
-    staging(checkout)
-    staging(checkout, "preview")
+    copy_staging(checkout)
+    copy_staging(checkout, "preview")
     for stack in ("preview", "preview-foundation"):
         code, out, _ = run("check", "--stack", stack)
-        assert (code, out) == (0, f"{stack}: nothing is wrong\n")
+        assert (code, out) == (0, f"{stack}: no findings\n")
 
 
-def test_cilium_and_the_storage_driver_are_taken_in_from_comments_and_rendered_by_one_command(
-    checkout: Path, run: Run
-) -> None:
+def test_uncommented_charts_match_the_manual_and_need_one_update(checkout: Path, run: Run) -> None:
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
-    staging(checkout)
+    copy_staging(checkout)
     file = checkout / "Pulumi.staging.yaml"
     file.write_text(re.sub("^#(?=      )", "", file.read_text(), flags=re.M))
     code, out, _ = run("check", "--stack", "staging")
@@ -43,14 +41,12 @@ def test_cilium_and_the_storage_driver_are_taken_in_from_comments_and_rendered_b
     commands = re.findall(r"manifests\.charts\.(\S+): is not rendered: .*; run `(.*)`$", out, re.M)
     assert dict(commands) == dict.fromkeys(("cilium", "scaleway-csi"), "talos-stacks manifests update")
     cluster = yaml.safe_load(file.read_text())["config"]["talos-stacks:cluster"]
-    in_the_manual = yaml.safe_load(
-        (ROOT / "docs/manifests.md").read_text().rpartition("```yaml\n")[2].partition("```")[0]
-    )
-    assert (cluster["manifests"], cluster["network"]["cni"]) == (in_the_manual["manifests"], "none")
+    documented = yaml.safe_load((ROOT / "docs/manifests.md").read_text().rpartition("```yaml\n")[2].partition("```")[0])
+    assert (cluster["manifests"], cluster["network"]["cni"]) == (documented["manifests"], "none")
 
 
-def test_a_foundation_is_checked_with_the_lines_of_its_file(checkout: Path, run: Run) -> None:
-    staging(checkout)
+def test_foundation_errors_show_their_lines(checkout: Path, run: Run) -> None:
+    copy_staging(checkout)
     edit(checkout / "Pulumi.staging-foundation.yaml", "inside:", "indoors:")
     edit(checkout / "Pulumi.staging-foundation.yaml", "version: 1", "versoin: 1")
     code, out, _ = run("check", "--stack", "staging-foundation")
@@ -59,20 +55,22 @@ def test_a_foundation_is_checked_with_the_lines_of_its_file(checkout: Path, run:
     assert "Pulumi.staging-foundation.yaml:11: foundation.database.password.versoin: is not a key here" in out
 
 
-def test_a_cluster_is_compared_with_the_file_of_its_foundation(checkout: Path, run: Run) -> None:
-    staging(checkout)
+def test_cluster_is_checked_against_its_foundation_file(checkout: Path, run: Run) -> None:
+    copy_staging(checkout)
     cluster = checkout / "Pulumi.staging.yaml"
     edit(cluster, "203.0.113.10", "203.0.113.9")
     code, out, _ = run("check", "--stack", "staging")
-    said = "platform.gateway.address: 203.0.113.9 is not the address of the foundation's gateway, which is 203.0.113.10"
-    assert code == 2 and said in out
+    message = (
+        "platform.gateway.address: 203.0.113.9 is not the address of the foundation's gateway, which is 203.0.113.10"
+    )
+    assert code == 2 and message in out
     edit(cluster, "foundation: staging-foundation", "foundation: lab")
     _, out, _ = run("check", "--stack", "staging")
-    assert "platform.foundation: lab has no foundation; write talos-stacks:foundation" in out
+    assert "platform.foundation: lab has no foundation; add talos-stacks:foundation" in out
 
 
-def test_a_command_for_a_cluster_says_that_there_is_none(checkout: Path, run: Run) -> None:
-    staging(checkout)
+def test_cluster_command_rejects_a_foundation_stack(checkout: Path, run: Run) -> None:
+    copy_staging(checkout)
     code, _, err = run("draw", "--stack", "staging-foundation")
-    assert code == 1 and "Pulumi.staging-foundation.yaml has a foundation and no cluster" in err
+    assert code == 1 and "Pulumi.staging-foundation.yaml has a foundation but no cluster" in err
     assert run("draw", "--output", "text")[0] == 0

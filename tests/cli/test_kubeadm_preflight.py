@@ -29,17 +29,17 @@ from tests.migration.kubeadm.clusters import configuration
 TOKEN = "abcdef.0123456789abcdef"
 
 
-def test_a_realistic_cluster_is_told_what_stands_in_its_way(checkout: Path, run: Run) -> None:
+def test_realistic_cluster_matches_the_golden_report(checkout: Path, run: Run) -> None:
     code, out, _ = run("kubeadm", "preflight", str(golden.CORP), "--waive", "local-volume@scratch=a cache")
     assert code == 2
     assert out.replace(f"{golden.CORP}/", "") == (golden.FOLDER / "preflight.txt").read_text()
 
 
-def test_json_has_weight_place_and_cure_of_each_finding(checkout: Path, run: Run) -> None:
+def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
     code, out, _ = run("kubeadm", "preflight", str(golden.CORP), "--output", "json")
-    found = json.loads(out)
-    assert code == 2 and not found["clean"]
-    (budget,) = [each for each in found["findings"] if each["check"] == "disruption-budget"]
+    result = json.loads(out)
+    assert code == 2 and not result["clean"]
+    (budget,) = [item for item in result["findings"] if item["check"] == "disruption-budget"]
     assert budget == {
         "severity": "stop",
         "about": "shop/database",
@@ -53,16 +53,16 @@ def test_json_has_weight_place_and_cure_of_each_finding(checkout: Path, run: Run
     }
 
 
-def test_it_ends_with_0_when_everything_is_waived(checkout: Path, run: Run) -> None:
+def test_exit_code_is_0_when_everything_is_waived(checkout: Path, run: Run) -> None:
     (checkout / "kubeadm.yaml").write_text(configuration())
     _, out, _ = run("kubeadm", "preflight", "kubeadm.yaml", "--output", "json")
-    names = {each["check"] for each in json.loads(out)["findings"]}
+    names = {item["check"] for item in json.loads(out)["findings"]}
     waivers = [word for name in sorted(names) for word in ("--waive", f"{name}=seen by hand")]
     code, out, _ = run("kubeadm", "preflight", "kubeadm.yaml", *waivers)
-    assert code == 0 and out.endswith("nothing stands in the way of the first machine\n")
+    assert code == 0 and out.endswith("the first node can be migrated\n")
 
 
-def test_the_token_is_written_for_its_owner_alone_and_never_shown(
+def test_token_file_is_private_and_the_token_is_not_printed(
     checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO(f"{TOKEN}\n"))
@@ -79,34 +79,36 @@ def test_the_token_is_written_for_its_owner_alone_and_never_shown(
     ]
 
 
-def test_files_of_others_are_not_replaced(checkout: Path, run: Run) -> None:
+def test_existing_files_are_not_overwritten(checkout: Path, run: Run) -> None:
     (checkout / "health-probe.yaml").write_text("mine")
     code, _, err = run("kubeadm", "preflight", str(golden.CORP), "--write", ".")
-    assert code == 1 and "nothing was written: these files differ; replace them with --force" in err
+    assert code == 1 and "nothing was written: these files differ; overwrite them with --force" in err
     assert (checkout / "health-probe.yaml").read_text() == "mine" and not (checkout / "cilium-values.yaml").exists()
 
 
 @pytest.mark.parametrize(
-    ("given", "message"),
+    ("arguments", "message"),
     [
-        ((), "there is nothing to read: name files, or the cluster with --kubeconfig"),
-        (("-", "--token", "-"), "standard input can be the token or a file, not both"),
-        (("a", "--token", "Pulumi.yaml"), "--token holds no bootstrap token: six characters, a dot, and sixteen more"),
+        ((), "there is nothing to read; name input files, or pass --kubeconfig"),
+        (("-", "--token", "-"), "standard input can provide the token or a file, not both"),
+        (("a", "--token", "Pulumi.yaml"), "does not contain a bootstrap token, which is six characters, a dot and"),
         (("Pulumi.lab.yaml",), "one ClusterConfiguration is needed; there is: none"),
     ],
 )
-def test_what_cannot_be_read_is_an_error(given: tuple[str, ...], message: str, checkout: Path, run: Run) -> None:
-    code, _, err = run("kubeadm", "preflight", *given)
+def test_unusable_input_is_an_error(arguments: tuple[str, ...], message: str, checkout: Path, run: Run) -> None:
+    code, _, err = run("kubeadm", "preflight", *arguments)
     assert code == 1 and message in err
 
 
-def test_the_checks_are_listed(checkout: Path, run: Run) -> None:
+def test_list_shows_the_checks(checkout: Path, run: Run) -> None:
     code, out, _ = run("kubeadm", "preflight", "--list")
     assert code == 0 and "clock                control planes follow time servers" in out.splitlines()
 
 
-@pytest.mark.parametrize("said", ["No custom content found in v2store.", "Error: detected custom content in v2store"])
-def test_the_script_of_the_help_makes_evidence_that_is_read(said: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "etcdutl_output", ["No custom content found in v2store.", "Error: detected custom content in v2store"]
+)
+def test_evidence_script_from_the_help_produces_valid_yaml(etcdutl_output: str, tmp_path: Path) -> None:
     tools, data, copies = tmp_path / "bin", tmp_path / "etcd/member", tmp_path / "tmp"
     for folder in (tools, data / "wal", data / "snap", copies, tmp_path / "kubernetes/pki"):
         folder.mkdir(parents=True)
@@ -117,32 +119,32 @@ def test_the_script_of_the_help_makes_evidence_that_is_read(said: str, tmp_path:
         "hostname": "echo cp-1",
         "timedatectl": "echo yes",
         "timeout": "echo Connection refused >&2; exit 1",
-        "etcdutl": f'test -e "$4/member/wal/0.wal" && test -e "$4/member/snap/1.snap" && echo "{said}"',
+        "etcdutl": f'test -e "$4/member/wal/0.wal" && test -e "$4/member/snap/1.snap" && echo "{etcdutl_output}"',
     }
     for name, text in commands.items():
         (tools / name).write_text(f"#!/bin/sh\n{text}\n")
         (tools / name).chmod(0o755)
     script = preflight._EVIDENCE.replace("/var/lib/etcd", f"{tmp_path}/etcd")
-    made = subprocess.run(
+    script_run = subprocess.run(
         ["bash", "-c", script.replace("/etc/kubernetes", f"{tmp_path}/kubernetes"), "evidence.sh", "10.0.0.31"],
         env={"PATH": f"{tools}:{os.environ['PATH']}", "TMPDIR": str(copies)},
         capture_output=True,
         text=True,
         check=True,
     )
-    (found,) = load(made.stdout)
-    assert (found["kind"], found["node"], str(found["synchronized"]).lower()) == ("NodeEvidence", "cp-1", "yes")
-    assert found["reaches"] == {f"10.0.0.31:{port}": "refused" for port in (2379, 2380, 6443, 10250)}
-    assert found["certificate"] == "-----BEGIN CERTIFICATE-----\nabc\n"
-    assert found["v2store"] == f"{said}\n"
+    (result,) = load(script_run.stdout)
+    assert (result["kind"], result["node"], str(result["synchronized"]).lower()) == ("NodeEvidence", "cp-1", "yes")
+    assert result["reaches"] == {f"10.0.0.31:{port}": "refused" for port in (2379, 2380, 6443, 10250)}
+    assert result["certificate"] == "-----BEGIN CERTIFICATE-----\nabc\n"
+    assert result["v2store"] == f"{etcdutl_output}\n"
     assert not list(copies.iterdir())
 
 
-def test_the_living_cluster_is_only_asked_and_an_empty_list_is_an_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    asked: list[str] = []
+def test_cluster_is_only_read_and_empty_lists_count_as_evidence(monkeypatch: pytest.MonkeyPatch) -> None:
+    requests: list[str] = []
 
-    def answer(request: httpx.Request) -> httpx.Response:
-        asked.append(f"{request.method} {request.url}")
+    def respond(request: httpx.Request) -> httpx.Response:
+        requests.append(f"{request.method} {request.url}")
         if "secrets" in request.url.path:
             return httpx.Response(403, json={"message": "secrets is forbidden"})
         if "configmaps" in request.url.path:
@@ -151,15 +153,15 @@ def test_the_living_cluster_is_only_asked_and_an_empty_list_is_an_answer(monkeyp
         return httpx.Response(200, json={"kind": kind, "items": []})
 
     client = Client("https://127.0.0.1:6443", httpx.create_ssl_context())
-    client._http = httpx.AsyncClient(transport=httpx.MockTransport(answer), base_url="https://127.0.0.1:6443")
+    client._http = httpx.AsyncClient(transport=httpx.MockTransport(respond), base_url="https://127.0.0.1:6443")
     monkeypatch.setattr(reading, "_client", lambda _: client)
-    kinds = [each.kind for each in reading.from_cluster(Path("admin.conf"), LISTS)]
+    kinds = [item.kind for item in reading.from_cluster(Path("admin.conf"), LISTS)]
     assert "PersistentVolumeList" in kinds and "SecretList" not in kinds
-    assert {each.partition(" ")[0] for each in asked} == {"GET"}
-    assert any(each.endswith("/secrets?fieldSelector=type%3Dbootstrap.kubernetes.io%2Ftoken") for each in asked)
+    assert {item.partition(" ")[0] for item in requests} == {"GET"}
+    assert any(item.endswith("/secrets?fieldSelector=type%3Dbootstrap.kubernetes.io%2Ftoken") for item in requests)
 
 
-def test_the_living_cluster_gives_what_its_files_give(
+def test_cluster_and_files_give_the_same_report(
     checkout: Path, run: Run, bundle: Bundle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def none(_: object) -> dict[str, str]:
@@ -176,9 +178,9 @@ def test_the_living_cluster_gives_what_its_files_give(
 
 
 def kubeconfig(bundle: Bundle) -> str:
-    """That of an administrator, as kubeadm writes it; JSON is YAML too."""
+    """Return an admin kubeconfig like kubeadm's, as JSON, which is valid YAML."""
     admin = client_certificate(bundle.k8s)
-    ca, crt, key = (base64.b64encode(each.encode()).decode() for each in (bundle.k8s.crt, admin.crt, admin.key))
+    ca, crt, key = (base64.b64encode(item.encode()).decode() for item in (bundle.k8s.crt, admin.crt, admin.key))
     cluster = {"server": "https://127.0.0.1:6443", "certificate-authority-data": ca}
     return json.dumps(
         {
@@ -191,7 +193,7 @@ def kubeconfig(bundle: Bundle) -> str:
 
 
 def serving(bundle: Bundle, file: Path) -> tuple[str, ssl.SSLContext]:
-    """The certificate of an API server without any name, signed by the cluster's CA, and what serves with it."""
+    """Return an API server certificate without SANs, signed by the cluster's CA, and a TLS context with it."""
     ca = x509.load_pem_x509_certificate(bundle.k8s.crt.encode())
     signer, key = load_pem_private_key(bundle.k8s.key.encode(), None), ec.generate_private_key(ec.SECP256R1())
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
@@ -204,14 +206,14 @@ def serving(bundle: Bundle, file: Path) -> tuple[str, ssl.SSLContext]:
     return text.decode(), context
 
 
-def test_the_certificate_of_each_api_server_is_what_it_shows(bundle: Bundle, tmp_path: Path) -> None:
+def test_certificates_are_fetched_from_reachable_api_servers(bundle: Bundle, tmp_path: Path) -> None:
     text, context = serving(bundle, tmp_path / "server.pem")
 
-    async def shown() -> dict[str, str]:
+    async def fetch() -> dict[str, str]:
         server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0, ssl=context)
         async with server:
             port = server.sockets[0].getsockname()[1]
-            found = await https.certificates([f"127.0.0.1:{port}", "127.0.0.1:1", ""])
-        return {"the server": found.pop(f"127.0.0.1:{port}"), **found}
+            result = await https.certificates([f"127.0.0.1:{port}", "127.0.0.1:1", ""])
+        return {"the server": result.pop(f"127.0.0.1:{port}"), **result}
 
-    assert asyncio.run(shown()) == {"the server": text}
+    assert asyncio.run(fetch()) == {"the server": text}

@@ -1,10 +1,13 @@
+import argparse
+import re
 import subprocess
 import sys
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.main import COMMANDS
+from talos_stacks.cli.main import COMMANDS, parser
 from tests.cli.conftest import ROOT, Run
 
 
@@ -15,34 +18,57 @@ def test_every_command_has_help_with_examples_and_exit_codes(name: str, run: Run
     assert "examples:" in out and f"talos-stacks {name}" in out and "exit codes:" in out
 
 
-def test_the_table_of_commands_is_in_the_help(run: Run) -> None:
+def test_help_lists_the_commands_by_group(run: Run) -> None:
     code, out, _ = run("--help")
     assert code == 0
     assert all(f"    {name} " in out for name in COMMANDS) and "exit codes:" in out
+    assert re.findall(r"^  (\w+):\n    (\S+)", out, re.M) == [
+        ("Project", "new"),
+        ("Inspect", "render"),
+        ("Operate", "access"),
+        ("Migrate", "import"),
+    ]
+
+
+def test_version_prints_the_installed_version(run: Run) -> None:
+    assert run("--version") == (0, f"talos-stacks {version('talos-stacks')}\n", "")
+
+
+def test_every_option_has_help() -> None:
+    parsers, undescribed = [parser()], []
+    for current in parsers:
+        for action in current._actions:
+            if isinstance(action, argparse._SubParsersAction):
+                parsers += action.choices.values()
+            elif not action.help or action.help.startswith("default"):
+                undescribed.append(f"{current.prog} {action.dest}")
+    assert len(parsers) > len(COMMANDS) and undescribed == []
 
 
 @pytest.mark.parametrize(
     "arguments", [(), ("nothing",), ("render", "--colour"), ("explain", "a"), ("render", "--st", "lab")]
 )
-def test_wrong_arguments_end_with_1_and_say_where_help_is(arguments: tuple[str, ...], run: Run) -> None:
+def test_invalid_arguments_exit_with_1_and_point_to_help(arguments: tuple[str, ...], run: Run) -> None:
     code, out, err = run(*arguments)
     assert (code, out) == (1, "")
     assert err.count("\n") == 1 and "--help" in err
 
 
-def test_a_command_after_its_options_is_shown_at_its_place(run: Run) -> None:
-    said = "talos-stacks: options follow the command: `talos-stacks check --stack mine`; `talos-stacks --help`"
+def test_options_before_the_command_show_the_corrected_line(run: Run) -> None:
+    expected = (
+        "talos-stacks: options must follow the command: `talos-stacks check --stack mine`; see `talos-stacks --help`"
+    )
     for arguments in (("--stack", "mine", "check"), ("--stack=mine", "check")):
         code, out, err = run(*arguments)
-        assert (code, out) == (1, "") and err.replace("--stack=mine", "--stack mine").startswith(said)
+        assert (code, out) == (1, "") and err.replace("--stack=mine", "--stack mine").startswith(expected)
 
 
-def test_a_stack_that_is_not_there_is_named_with_those_that_are(run: Run, checkout: Path) -> None:
+def test_unknown_stack_error_lists_available_stacks(run: Run, checkout: Path) -> None:
     code, _, err = run("render", "--stack", "nowhere")
     assert (code, err) == (1, f"error: there is no stack nowhere in {checkout}; there are: lab\n")
 
 
-def test_an_unexpected_error_shows_its_kind_and_place_and_not_its_text(
+def test_unexpected_error_shows_type_and_location_but_not_its_text(
     run: Run, checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(*_: object, **__: object) -> None:
@@ -51,23 +77,23 @@ def test_an_unexpected_error_shows_its_kind_and_place_and_not_its_text(
     monkeypatch.setattr("talos_stacks.cli.render.prepare", fail)
     code, out, err = run("render")
     assert (code, out) == (1, "")
-    assert err.startswith("error: an internal error: ValueError in test_main.py line ") and "hunter2" not in err
+    assert err.startswith("error: internal error: ValueError in test_main.py line ") and "hunter2" not in err
 
 
-def test_colour_is_for_terminals_alone(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_piped_output_has_no_color(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("NO_COLOR")
     command = [sys.executable, "-m", "talos_stacks.cli", "explain", "lab-worker-01", "version"]
-    ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
-    assert ended.stdout == "version = v1alpha1\n  set by Talos defaults for worker, contract v1.13\n"
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
+    assert result.stdout == "version = v1alpha1\n  set by Talos defaults for worker, contract v1.13\n"
 
 
-def test_a_reader_that_goes_away_is_no_fault(checkout: Path) -> None:
-    command = f"{sys.executable} -m cli explain lab-worker-01 machine | true"
-    ended = subprocess.run(["bash", "-c", command], cwd=ROOT, capture_output=True, text=True, check=True)
-    assert "Traceback" not in ended.stderr and "BrokenPipe" not in ended.stderr
+def test_broken_pipe_prints_no_traceback(checkout: Path) -> None:
+    command = f"{sys.executable} -m talos_stacks.cli explain lab-worker-01 machine | true"
+    result = subprocess.run(["bash", "-c", command], cwd=ROOT, capture_output=True, text=True, check=True)
+    assert "Traceback" not in result.stderr and "BrokenPipe" not in result.stderr
 
 
-def test_the_console_script_is_the_same_command() -> None:
+def test_console_script_matches_the_module() -> None:
     script = Path(sys.executable).with_name("talos-stacks")
     texts = [
         subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
@@ -78,11 +104,13 @@ def test_the_console_script_is_the_same_command() -> None:
 
 @pytest.mark.parametrize("arguments", [("--stack", "lab", "--stack", "lab"), ("--stack", ""), ("--stack=",)])
 @pytest.mark.parametrize("name", ["check", "render", "diff", "access", "draw"])
-def test_one_stack_or_none_is_named(name: str, arguments: tuple[str, ...], run: Run, checkout: Path) -> None:
+def test_stack_option_rejects_repeated_and_empty_values(
+    name: str, arguments: tuple[str, ...], run: Run, checkout: Path
+) -> None:
     code, out, err = run(name, *arguments)
     assert (code, out) == (1, "") and "--stack" in err and err.count("\n") == 1
 
 
-def test_every_command_has_its_part_of_the_documentation() -> None:
+def test_every_command_has_a_section_in_the_docs() -> None:
     parts = {line.removeprefix("## ") for line in (ROOT / "docs/commands.md").read_text().splitlines()}
     assert set(COMMANDS) <= parts

@@ -1,4 +1,4 @@
-"""`talos-stacks manifests update`, with the real helm and small charts from a server on this machine."""
+"""`talos-stacks manifests update`, with the real Helm and small charts from a local server."""
 
 import re
 import shutil
@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.conftest import ROOT, Run
 
-KEPT = "patches/manifests/lab"
+RENDERED = "patches/manifests/lab"
 CONFIG_MAP = """apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -42,60 +42,61 @@ def charts(tmp_path: Path) -> Iterator[Charts]:
         yield served
 
 
-def stack(checkout: Path, **found: Any) -> Any:
-    """Give the lab stack these charts; return its cluster."""
+def set_charts(checkout: Path, **entries: Any) -> Any:
+    """Set the lab stack's charts, and return its cluster."""
     file = checkout / "Pulumi.lab.yaml"
-    written = yaml.safe_load(file.read_text())
-    cluster = written["config"]["talos-stacks:cluster"]
-    cluster["manifests"] = {"charts": found}
-    file.write_text(yaml.safe_dump(written))
+    content = yaml.safe_load(file.read_text())
+    cluster = content["config"]["talos-stacks:cluster"]
+    cluster["manifests"] = {"charts": entries}
+    file.write_text(yaml.safe_dump(content))
     return cluster
 
 
-def kept(checkout: Path, name: str) -> list[Any]:
-    return list(yaml.safe_load_all((checkout / KEPT / f"{name}.yaml").read_text()))
+def rendered_objects(checkout: Path, name: str) -> list[Any]:
+    return list(yaml.safe_load_all((checkout / RENDERED / f"{name}.yaml").read_text()))
 
 
-def test_a_chart_becomes_a_file_that_a_preview_takes_until_the_stack_file_says_something_else(
-    run: Run, checkout: Path, charts: Charts
-) -> None:
+def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Path, charts: Charts) -> None:
     hello = charts.add("hello", one=CONFIG_MAP, values="greeting: hi")
-    cluster = stack(checkout, hello=hello)
+    cluster = set_charts(checkout, hello=hello)
     missing = "manifests.charts.hello: is not rendered: there is no patches/manifests/lab/hello.yaml"
     assert missing in run("check", "--stack", "lab")[1]
-    assert run("manifests", "update", "--stack", "lab")[:2] == (0, f"rendered {KEPT}/hello.yaml\n")
+    assert run("manifests", "update", "--stack", "lab")[:2] == (0, f"rendered {RENDERED}/hello.yaml\n")
     data = {"greeting": "hi", "kubernetes": "v1.36.0"}
     metadata = {"name": "hello", "namespace": "kube-system"}
-    assert kept(checkout, "hello") == [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}]
+    assert rendered_objects(checkout, "hello") == [
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+    ]
     plan = make_plan(cluster, patches=checkout / "patches")
     texts = {name: patches[-1].text for name, patches in plan.patches.items()}
     assert {name for name, text in texts.items() if "greeting" in text} == {
         node.name for node in plan.topology.controlplanes
     }
     charts.__exit__(None, None, None)
-    assert run("manifests", "update")[:2] == (0, "every chart is rendered as its stack file has it\n")
+    assert run("manifests", "update")[:2] == (0, "all charts are up to date\n")
 
-    stack(checkout, hello={**hello, "values": {"greeting": "hunter2"}})
-    code, said, _ = run("check", "--stack", "lab")
+    set_charts(checkout, hello={**hello, "values": {"greeting": "hunter2"}})
+    code, output, _ = run("check", "--stack", "lab")
     cure = "run `talos-stacks manifests update`"
-    assert code == 2 and f"{KEPT}/hello.yaml was rendered with other settings: values; {cure}" in said
-    assert "hunter2" not in said
+    assert code == 2 and f"{RENDERED}/hello.yaml was rendered with other settings: values; {cure}" in output
+    assert "hunter2" not in output
 
 
-def test_a_chart_is_taken_by_its_digest_alone(run: Run, checkout: Path, charts: Charts) -> None:
+def test_chart_requires_a_matching_digest(run: Run, checkout: Path, charts: Charts) -> None:
     hello = charts.add("hello", one=CONFIG_MAP)
     other = "sha256:" + "0" * 64
-    stack(checkout, hello={**hello, "digest": other}, again={**hello, "chart": "hello", "digest": None})
-    code, _, said = run("manifests", "update")
-    assert code == 1 and "nothing was written" in said
-    assert f"manifests.charts.hello.digest: {other} is not the digest of hello-1.0.0.tgz" in said
-    assert f"manifests.charts.again.digest: is missing; write {hello['digest']} if that is the chart" in said
-    assert not (checkout / KEPT).exists()
+    set_charts(checkout, hello={**hello, "digest": other}, again={**hello, "chart": "hello", "digest": None})
+    code, _, output = run("manifests", "update")
+    assert code == 1 and "nothing was written" in output
+    assert f"manifests.charts.hello.digest: {other} is not the digest of hello-1.0.0.tgz" in output
+    assert (
+        f"manifests.charts.again.digest: is missing; set it to {hello['digest']} if that is the intended chart"
+        in output
+    )
+    assert not (checkout / RENDERED).exists()
 
 
-def test_what_is_another_one_in_each_rendering_is_refused_by_object_and_place_and_never_by_value(
-    run: Run, checkout: Path, charts: Charts
-) -> None:
+def test_unreproducible_output_is_rejected_without_showing_values(run: Run, checkout: Path, charts: Charts) -> None:
     key = "apiVersion: v1\nkind: Secret\nmetadata: {name: hubble-server-certs}\n"
     key += 'data: {"tls.key": {{ randAlphaNum 8 | b64enc }}, same: eA==}\n'
     day = (
@@ -103,53 +104,49 @@ def test_what_is_another_one_in_each_rendering_is_refused_by_object_and_place_an
     )
     pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: web}\n"
     pod += "spec: {containers: [{name: a, image: r:5000/a}, {name: b, image: 'b:1'}]}\n"
-    stack(checkout, hubble=charts.add("hubble", key=key, day=day, pod=pod))
-    code, _, said = run("manifests", "update")
-    assert code == 1 and not (checkout / KEPT).exists()
-    lines = [line.partition("manifests.charts.hubble.values: ")[2] for line in said.splitlines()[1:]]
+    set_charts(checkout, hubble=charts.add("hubble", key=key, day=day, pod=pod))
+    code, _, output = run("manifests", "update")
+    assert code == 1 and not (checkout / RENDERED).exists()
+    lines = [line.partition("manifests.charts.hubble.values: ")[2] for line in output.splitlines()[1:]]
     assert sorted(lines) == [
-        "ConfigMap day is another one in each rendering at data.made; give it a fixed value in the chart's values, or"
-        " let something in the cluster make it",
-        "Pod web runs r:5000/a, which is another image later; give it a tag",
-        'Secret hubble-server-certs is another one in each rendering at data["tls.key"]; write into its values'
-        " hubble.tls.auto.method: cronJob or certmanager, or hubble.enabled: false",
+        "ConfigMap day differs between renderings at data.made; set a fixed value in the chart's values, or"
+        " generate it inside the cluster",
+        "Pod web runs r:5000/a, which is not pinned; give it a fixed tag",
+        'Secret hubble-server-certs differs between renderings at data["tls.key"]; set'
+        " hubble.tls.auto.method: cronJob or certmanager, or hubble.enabled: false in the chart's values",
     ]
 
 
-def test_secrets_are_marks_in_the_file_and_placeholders_in_the_configuration(
-    run: Run, checkout: Path, charts: Charts
-) -> None:
-    """Also where the chart has encoded them; what it hides in other text is refused."""
+def test_secrets_become_placeholders_in_file_and_machine_config(run: Run, checkout: Path, charts: Charts) -> None:
+    """This includes secrets that the chart encodes in base64. One that is encoded with other text is rejected."""
     store = charts.add("store", secret=SECRET)
-    cluster = stack(checkout, store={**store, "values": {"token": 'secret("storeToken")'}})
+    cluster = set_charts(checkout, store={**store, "values": {"token": 'secret("storeToken")'}})
     assert run("manifests", "update")[0] == 0
-    (found,) = kept(checkout, "store")
-    assert "data" not in found
-    assert found["stringData"] == {"token": "<secret storeToken>", "dsn": "postgres://app:<secret storeToken>@db"}
+    (secret,) = rendered_objects(checkout, "store")
+    assert "data" not in secret
+    assert secret["stringData"] == {"token": "<secret storeToken>", "dsn": "postgres://app:<secret storeToken>@db"}
     plan = make_plan(cluster, patches=checkout / "patches")
     assert "storeToken" in plan.secrets and placeholder("storeToken", 1) in plan.patches["lab-controlplane-01"][-1].text
 
     hidden = "kind: ConfigMap\nmetadata: {name: a}\ndata: {a: {{ printf `u:%s` .Values.token | b64enc }}}\n"
     other = charts.add("other", one=hidden)
-    stack(checkout, other={**other, "values": {"token": 'secret("storeToken")'}})
-    code, _, said = run("manifests", "update")
-    assert code == 1 and "encodes a secret together with other text, so its value cannot be put in" in said
-    assert "asks for the secret storeToken, and the chart does not use it or changes it" in said
+    set_charts(checkout, other={**other, "values": {"token": 'secret("storeToken")'}})
+    code, _, output = run("manifests", "update")
+    assert code == 1 and "encodes a secret together with other text, so its value cannot be substituted" in output
+    assert "uses the secret storeToken, but the chart ignores or transforms it" in output
 
 
-def test_definitions_and_the_namespace_are_there_and_hooks_are_left_out_and_named(
-    run: Run, checkout: Path, charts: Charts
-) -> None:
+def test_crds_and_namespace_are_included_and_hooks_are_skipped(run: Run, checkout: Path, charts: Charts) -> None:
     crd = "kind: CustomResourceDefinition\nmetadata: {name: pools.x}\nspec: {scope: Cluster, names: {kind: Pool}}\n"
     pool = "kind: Pool\nmetadata: {name: a}\n---\n# nothing\n---\nkind: Role\nmetadata:\n  name: b\n---\n"
     pool += "kind: List\nitems: [{kind: Service, metadata: {name: c}}]\n"
     hook = "kind: Job\nmetadata: {name: first, annotations: {helm.sh/hook: pre-install}}\n"
     test = "kind: Pod\nmetadata: {name: try, annotations: {helm.sh/hook: test}}\n"
-    found = charts.add("pools", pool=pool, hook=hook, test=test, crds=crd)
-    stack(checkout, pools={**found, "namespace": "pools", "podSecurity": "privileged"})
-    code, _, said = run("manifests", "update")
-    assert code == 0 and "pools: left out, as only helm runs hooks: Job first\n" in said
-    namespaces = {each["kind"]: each["metadata"].get("namespace") for each in kept(checkout, "pools")}
+    chart = charts.add("pools", pool=pool, hook=hook, test=test, crds=crd)
+    set_charts(checkout, pools={**chart, "namespace": "pools", "podSecurity": "privileged"})
+    code, _, output = run("manifests", "update")
+    assert code == 0 and "pools: skipped hooks, which only Helm can run: Job first\n" in output
+    namespaces = {item["kind"]: item["metadata"].get("namespace") for item in rendered_objects(checkout, "pools")}
     assert namespaces == {
         "Namespace": None,
         "CustomResourceDefinition": None,
@@ -157,49 +154,45 @@ def test_definitions_and_the_namespace_are_there_and_hooks_are_left_out_and_name
         "Role": "pools",
         "Service": "pools",
     }
-    labels = kept(checkout, "pools")[0]["metadata"]["labels"]
+    labels = rendered_objects(checkout, "pools")[0]["metadata"]["labels"]
     assert labels == {"pod-security.kubernetes.io/enforce": "privileged"}
 
 
-def test_a_rendering_without_a_chart_is_removed_and_what_people_wrote_stays(
-    run: Run, checkout: Path, charts: Charts
-) -> None:
-    stack(checkout, hello=charts.add("hello", one=CONFIG_MAP))
+def test_obsolete_rendering_is_removed_and_user_files_are_kept(run: Run, checkout: Path, charts: Charts) -> None:
+    set_charts(checkout, hello=charts.add("hello", one=CONFIG_MAP))
     assert run("manifests", "update")[0] == 0
-    (checkout / KEPT / "own.yaml").write_text("kind: ConfigMap\n")
-    stack(checkout)
-    code, said, _ = run("manifests", "update")
-    assert code == 0 and "hello.yaml: no chart of its stack" in said
-    assert [path.name for path in (checkout / KEPT).iterdir()] == ["own.yaml"]
+    (checkout / RENDERED / "own.yaml").write_text("kind: ConfigMap\n")
+    set_charts(checkout)
+    code, output, _ = run("manifests", "update")
+    assert code == 0 and "hello.yaml: its chart is no longer in the stack file" in output
+    assert [path.name for path in (checkout / RENDERED).iterdir()] == ["own.yaml"]
 
 
-def test_what_helm_refuses_is_said_for_all_charts_at_once(run: Run, checkout: Path, charts: Charts) -> None:
+def test_helm_errors_are_reported_for_all_charts_at_once(run: Run, checkout: Path, charts: Charts) -> None:
     hello = charts.add("hello", one="{{ required `a name is needed` .Values.name }}")
-    stack(checkout, hello=hello, gone={**hello, "chart": "gone"})
-    code, _, said = run("manifests", "update")
-    assert code == 1 and "a name is needed" in said
-    assert "manifests.charts.gone: cannot be fetched: " in said
+    set_charts(checkout, hello=hello, gone={**hello, "chart": "gone"})
+    code, _, output = run("manifests", "update")
+    assert code == 1 and "a name is needed" in output
+    assert "manifests.charts.gone: cannot be fetched: " in output
 
 
-def test_staging_with_its_charts_embeds_network_controller_storage_and_runtimes(
-    run: Run, checkout: Path, charts: Charts
-) -> None:
+def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, checkout: Path, charts: Charts) -> None:
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
-    written = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))
-    cluster = written["config"]["talos-stacks:cluster"]
+    content = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))
+    cluster = content["config"]["talos-stacks:cluster"]
     for name, value in {"cilium": "k8sServicePort", "scaleway-csi": "controller.scaleway.existingSecretName"}.items():
         chart = cluster["manifests"]["charts"][name]
         chart |= charts.add(name, chart["version"], one=CONFIG_MAP.replace(".greeting", f".{value}"))
-    (checkout / "Pulumi.staging.yaml").write_text(yaml.safe_dump(written))
+    (checkout / "Pulumi.staging.yaml").write_text(yaml.safe_dump(content))
     assert run("manifests", "update", "--stack", "staging")[0] == 0
     plan = make_plan(cluster, patches=checkout / "patches")
     node = plan.topology.nodes[0]
     final = made(plan.topology, node, plan.patches[node.name])
     assert isinstance(final, Final)
-    texts = [each["contents"] for each in final.find("cluster", "inlineManifests")]
-    found = {(each["kind"], each["metadata"]["name"]): each for text in texts for each in yaml.safe_load_all(text)}
-    assert {("RuntimeClass", "gvisor"), ("RuntimeClass", "kata")} < found.keys()
-    assert ("Deployment", "scaleway-cloud-controller-manager") in found
-    port, secret = (found["ConfigMap", name]["data"]["greeting"] for name in ("cilium", "scaleway-csi"))
-    assert int(port) == final.find("machine", "features", "kubePrism", "port") and ("Secret", secret) in found
+    texts = [item["contents"] for item in final.find("cluster", "inlineManifests")]
+    objects = {(item["kind"], item["metadata"]["name"]): item for text in texts for item in yaml.safe_load_all(text)}
+    assert {("RuntimeClass", "gvisor"), ("RuntimeClass", "kata")} < objects.keys()
+    assert ("Deployment", "scaleway-cloud-controller-manager") in objects
+    port, secret = (objects["ConfigMap", name]["data"]["greeting"] for name in ("cilium", "scaleway-csi"))
+    assert int(port) == final.find("machine", "features", "kubePrism", "port") and ("Secret", secret) in objects
     assert final.find("cluster", "network", "cni", "name") == "none" and final.find("cluster", "proxy", "disabled")

@@ -22,26 +22,26 @@ def tree(folder: Path) -> dict[str, bytes]:
 @pytest.fixture
 def state(bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> State:
     client = client_certificate(bundle.os)
-    found = State(
+    stack_state = State(
         bundle, Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode()), {"own": SECRET}
     )
 
     def read(stack: StackFile) -> State:
-        return found
+        return stack_state
 
     monkeypatch.setattr("talos_stacks.cli.state.read", read)
-    return found
+    return stack_state
 
 
 @pytest.mark.usefixtures("state")
-def test_an_export_names_the_machines_whose_patches_talosctl_would_refuse(run: Run, checkout: Path) -> None:
+def test_export_names_nodes_whose_patches_talosctl_rejects(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/90-own.yaml").write_text("machine: {sysctls: {vm.own: {$patch: delete}}}\n")
     code, _, err = run("export", "--stack", "lab", "--out", "files")
     assert code == 0, err
-    assert "some patches of lab-worker-01, lab-worker-02 delete what is not there: take that out" in err
+    assert "some patches of lab-worker-01, lab-worker-02 delete keys that do not exist; remove those" in err
 
 
-def test_a_rendering_holds_patches_in_order_final_configurations_and_origins(run: Run, checkout: Path) -> None:
+def test_rendering_has_ordered_patches_final_config_and_origins(run: Run, checkout: Path) -> None:
     before = tree(checkout)
     code, out, err = run("render", "--origins")
     assert (code, out, err) == (0, "lab: 5 nodes in out/lab\n", "")
@@ -56,7 +56,7 @@ def test_a_rendering_holds_patches_in_order_final_configurations_and_origins(run
     assert {name: data for name, data in tree(checkout).items() if not name.startswith("out/")} == before
 
 
-def test_it_is_the_same_byte_for_byte_and_forgets_what_is_gone(run: Run, checkout: Path) -> None:
+def test_rendering_is_reproducible_and_leaves_no_staging_folder(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml.j2").write_text(PATCH)
     assert run("render", "--stack", "lab", "--out", "a")[0] == 0
     assert run("render", "--stack", "lab", "--out", "b", "--node", "lab-worker-01")[0] == 0
@@ -66,7 +66,7 @@ def test_it_is_the_same_byte_for_byte_and_forgets_what_is_gone(run: Run, checkou
     assert not list(checkout.glob(".rendering-*"))
 
 
-def test_secrets_are_marks(run: Run, checkout: Path) -> None:
+def test_secrets_are_placeholders_by_default(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml.j2").write_text(PATCH)
     assert run("render")[0] == 0
     files = tree(checkout / "out/lab")
@@ -81,9 +81,7 @@ def _name(files: dict[str, bytes], part: str) -> str:
     return next(name.rpartition("/")[2] for name in files if part in name)
 
 
-def test_secrets_are_shown_when_asked_for_in_files_for_one_user(
-    run: Run, checkout: Path, state: State, bundle: Bundle
-) -> None:
+def test_show_secrets_writes_private_files(run: Run, checkout: Path, state: State, bundle: Bundle) -> None:
     (checkout / "patches/worker/70-own.yaml.j2").write_text(PATCH)
     code, out, err = run("render", "--stack", "lab", "--show-secrets")
     assert code == 0 and SECRET not in out + err
@@ -96,9 +94,9 @@ def test_secrets_are_shown_when_asked_for_in_files_for_one_user(
     assert stat.S_IMODE(folder.stat().st_mode) == 0o700
 
 
-def test_a_folder_with_something_else_is_left_alone(run: Run, checkout: Path) -> None:
+def test_directory_with_other_content_is_not_touched(run: Run, checkout: Path) -> None:
     code, _, err = run("render", "--stack", "lab", "--out", "patches")
-    assert code == 1 and "holds something that is not a rendering" in err
+    assert code == 1 and "contains something that is not a rendering" in err
     code, _, err = run("render", "--stack", "lab", "--out", "Pulumi.yaml")
     assert code == 1 and "is a file" in err
 
@@ -107,16 +105,16 @@ def two_stacks(checkout: Path) -> None:
     (checkout / "Pulumi.zzz.yaml").write_text((checkout / "Pulumi.lab.yaml").read_text())
 
 
-def test_nothing_is_written_when_one_of_the_folders_cannot_be(run: Run, checkout: Path) -> None:
+def test_nothing_is_written_if_one_directory_is_unusable(run: Run, checkout: Path) -> None:
     two_stacks(checkout)
     (checkout / "out/zzz").mkdir(parents=True)
     (checkout / "out/zzz/notes").touch()
     code, out, err = run("render")
-    assert (code, out) == (1, "") and "holds something that is not a rendering" in err
+    assert (code, out) == (1, "") and "contains something that is not a rendering" in err
     assert tree(checkout / "out") == {"zzz/notes": b""}
 
 
-def test_renderings_of_before_come_back_where_a_new_one_cannot_take_its_place(
+def test_previous_renderings_are_restored_if_the_swap_fails(
     run: Run, checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     two_stacks(checkout)
@@ -136,7 +134,7 @@ def test_renderings_of_before_come_back_where_a_new_one_cannot_take_its_place(
     assert tree(checkout / "out") == before
 
 
-def test_a_rendering_of_one_node_leaves_those_of_others(run: Run, checkout: Path) -> None:
+def test_rendering_one_node_keeps_the_others(run: Run, checkout: Path) -> None:
     assert run("render", "--stack", "lab", "--origins")[0] == 0
     before = tree(checkout / "out/lab")
     (checkout / "patches/worker/70-own.yaml").write_text("machine: {sysctls: {vm.a: '1'}}\n")
@@ -150,21 +148,21 @@ def test_a_rendering_of_one_node_leaves_those_of_others(run: Run, checkout: Path
     assert {name.partition("/")[0] for name in after} == {name.partition("/")[0] for name in before}
 
 
-def test_a_rendering_of_one_node_is_not_mixed_with_one_of_another_kind(run: Run, checkout: Path, state: State) -> None:
+def test_partial_rendering_with_other_options_is_rejected(run: Run, checkout: Path, state: State) -> None:
     assert run("render", "--stack", "lab")[0] == 0
     before = tree(checkout / "out")
     code, _, err = run("render", "--stack", "lab", "--node", "lab-worker-01", "--show-secrets")
-    assert code == 1 and "shows secrets" in err and tree(checkout / "out") == before
+    assert code == 1 and "different --show-secrets" in err and tree(checkout / "out") == before
 
 
-def test_nothing_is_written_when_a_stack_has_faults(run: Run, checkout: Path) -> None:
+def test_nothing_is_written_if_a_stack_has_errors(run: Run, checkout: Path) -> None:
     (checkout / "patches/worker/70-own.yaml.j2").write_text("machine:\n  sysctls:\n    a: {{ node.ip6 }}\n")
     code, out, err = run("render")
     assert (code, out) == (1, "") and not (checkout / "out").exists()
     assert "patches/worker/70-own.yaml.j2:3" in err and "ip6" in err
 
 
-def test_a_finding_that_quotes_a_secret_shows_its_mark(run: Run, checkout: Path, state: State) -> None:
+def test_finding_shows_a_placeholder_instead_of_the_secret(run: Run, checkout: Path, state: State) -> None:
     patch = 'machine:\n  network:\n    hostname: {{ secret("own") | flow }}\n'
     (checkout / "patches/worker/70-own.yaml.j2").write_text(patch)
     for arguments in (("render",), ("render", "--show-secrets")):
@@ -173,7 +171,7 @@ def test_a_finding_that_quotes_a_secret_shows_its_mark(run: Run, checkout: Path,
         assert SECRET not in err and placeholder("own") not in err
 
 
-def test_another_rendering_of_the_same_touches_nothing(run: Run, checkout: Path) -> None:
+def test_unchanged_rendering_touches_no_file(run: Run, checkout: Path) -> None:
     assert run("render", "--stack", "lab")[0] == 0
     before = stamps(checkout / "out")
     for arguments in ((), ("--node", "lab-worker-01")):
@@ -182,11 +180,11 @@ def test_another_rendering_of_the_same_touches_nothing(run: Run, checkout: Path)
 
 
 def stamps(folder: Path) -> dict[str, tuple[int, int]]:
-    """When what is in a folder, and the folder, was written, and which file it is."""
-    return {str(path): ((found := path.stat()).st_mtime_ns, found.st_ino) for path in (folder, *folder.rglob("*"))}
+    """Return the modification time and inode of a folder and everything in it."""
+    return {str(path): ((info := path.stat()).st_mtime_ns, info.st_ino) for path in (folder, *folder.rglob("*"))}
 
 
-def test_only_what_is_different_is_written_and_what_is_gone_goes(run: Run, checkout: Path) -> None:
+def test_only_changed_files_are_written_and_obsolete_ones_removed(run: Run, checkout: Path) -> None:
     own = checkout / "patches/worker/70-own.yaml"
     own.write_text("machine: {sysctls: {vm.a: '1'}}\n")
     assert run("render", "--stack", "lab")[0] == 0
@@ -195,18 +193,16 @@ def test_only_what_is_different_is_written_and_what_is_gone_goes(run: Run, check
     before, files = stamps(folder), tree(folder)
     own.unlink()
     assert run("render", "--stack", "lab")[0] == 0
-    after, kept = stamps(folder), tree(folder)
-    gone = {name for name in files if name not in kept}
-    assert {name.rpartition("-worker-")[2] for name in gone if "platform" not in name} == {"70-own.yaml", "02/notes"}
-    changed = {name for name in kept if after[f"{folder}/{name}"] != before.get(f"{folder}/{name}")}
-    assert changed == {name for name in kept if kept[name] != files.get(name)}
+    after, remaining = stamps(folder), tree(folder)
+    removed = {name for name in files if name not in remaining}
+    assert {name.rpartition("-worker-")[2] for name in removed if "platform" not in name} == {"70-own.yaml", "02/notes"}
+    changed = {name for name in remaining if after[f"{folder}/{name}"] != before.get(f"{folder}/{name}")}
+    assert changed == {name for name in remaining if remaining[name] != files.get(name)}
     assert "lab-worker-01/final.yaml" in changed and "lab-controlplane-01/final.yaml" not in changed
 
 
 @pytest.mark.parametrize("arguments", [(), ("--node", "lab-worker-01")])
-def test_a_file_that_was_changed_by_hand_is_as_it_was_again(
-    arguments: tuple[str, ...], run: Run, checkout: Path
-) -> None:
+def test_manually_edited_file_is_restored(arguments: tuple[str, ...], run: Run, checkout: Path) -> None:
     assert run("render", "--stack", "lab")[0] == 0
     before = tree(checkout / "out")
     final = checkout / "out/lab/lab-worker-01/final.yaml"
@@ -215,7 +211,7 @@ def test_a_file_that_was_changed_by_hand_is_as_it_was_again(
     assert tree(checkout / "out") == before
 
 
-def test_a_rendering_with_secrets_gets_its_modes_back(run: Run, checkout: Path, state: State) -> None:
+def test_file_modes_are_restored(run: Run, checkout: Path, state: State) -> None:
     for _ in range(2):
         assert run("render", "--stack", "lab", "--show-secrets")[0] == 0
         modes = {stat.S_IMODE(path.stat().st_mode) for path in (checkout / "out/lab").rglob("*") if path.is_file()}
@@ -233,13 +229,15 @@ def umask_mode(folder: Path) -> int:
     return (folder / "new").stat().st_mode
 
 
-def test_files_are_copied_where_there_are_no_links(run: Run, checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refused(*_: object, **__: object) -> None:
+def test_files_are_copied_if_hard_links_are_unsupported(
+    run: Run, checkout: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unsupported(*_: object, **__: object) -> None:
         raise PermissionError(1, "Operation not permitted")
 
     assert run("render", "--stack", "lab")[0] == 0
     before = tree(checkout / "out/lab")
-    monkeypatch.setattr("os.link", refused)
+    monkeypatch.setattr("os.link", unsupported)
     (checkout / "patches/worker/70-own.yaml").write_text("machine: {sysctls: {vm.a: '1'}}\n")
     assert run("render", "--stack", "lab", "--node", "lab-worker-01")[0] == 0
     after = tree(checkout / "out/lab")
@@ -257,7 +255,7 @@ def test_origins_are_written_unless_disabled(run: Run, checkout: Path) -> None:
     assert len(list((checkout / "out").rglob("origins.json"))) == 5
 
 
-def test_json_says_what_was_made(run: Run, checkout: Path) -> None:
+def test_json_lists_folders_and_nodes(run: Run, checkout: Path) -> None:
     code, out, _ = run("render", "--stack", "lab", "--node", "lab-worker-02", "--output", "json")
     assert code == 0
     assert json.loads(out) == [{"stack": "lab", "folder": str(checkout / "out/lab"), "nodes": ["lab-worker-02"]}]

@@ -1,4 +1,4 @@
-"""`talos-stacks rotate-ca`, and what the other commands make of a state with rotated secrets."""
+"""`talos-stacks rotate-ca` and `rotate-token`, and how other commands read a state with rotated secrets."""
 
 import json
 from collections.abc import Sequence
@@ -25,37 +25,37 @@ APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn":
 
 
 engine = test_state.engine
-"""A fixture."""
+"""The fixture with the fake Pulumi."""
 
 
-def plain(pair: KeyPair) -> dict[str, str]:
+def as_dict(pair: KeyPair) -> dict[str, str]:
     return {"crt": pair.crt, "key": pair.key}
 
 
-def state_of(bundle: Bundle, *, made: int, done: int) -> tuple[dict[str, Any], dict[str, Any]]:
-    """A state whose Talos CA was rotated so often, and what is on record of it."""
+def state_of(bundle: Bundle, *, generated: int, done: int) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return a state in which ``generated`` Talos CAs exist and ``done`` are rolled out, and the rotated secrets."""
     first = {
-        "talosFirst": plain(bundle.os),
-        "kubernetesFirst": plain(bundle.k8s),
+        "talosFirst": as_dict(bundle.os),
+        "kubernetesFirst": as_dict(bundle.k8s),
         "tokenFirst": bundle.bootstrap_token,
     }
-    counts = {"talos": made, "kubernetes": 0, "token": 1}
-    kept = generate.made({}, {**counts, **first})
-    found = exported(bundle, client_certificate(bundle.os))
-    found["deployment"]["resources"] += [
+    counts = {"talos": generated, "kubernetes": 0, "token": 1}
+    rotated = generate.made({}, {**counts, **first})
+    export = exported(bundle, client_certificate(bundle.os))
+    export["deployment"]["resources"] += [
         APPLIED,
-        {"type": state._ROTATED, "outputs": {**counts, **{name: secret(value) for name, value in kept.items()}}},
+        {"type": state._ROTATED, "outputs": {**counts, **{name: secret(value) for name, value in rotated.items()}}},
         {"type": state._ROTATION, "outputs": {"talos": done, "kubernetes": 0, "token": 1}},
     ]
-    return found, kept
+    return export, rotated
 
 
-def put(engine: Path, found: dict[str, Any]) -> None:
-    (engine / "stack").write_text(json.dumps(found))
+def write_state(engine: Path, export: dict[str, Any]) -> None:
+    (engine / "stack").write_text(json.dumps(export))
     (engine / "config").write_text("{}")
 
 
-def issued_by(crt: bytes, authority: dict[str, str]) -> bool:
+def is_issued_by(crt: bytes, authority: dict[str, str]) -> bool:
     try:
         x509.load_pem_x509_certificate(crt).verify_directly_issued_by(
             x509.load_pem_x509_certificate(authority["crt"].encode())
@@ -65,80 +65,78 @@ def issued_by(crt: bytes, authority: dict[str, str]) -> bool:
     return True
 
 
-def test_commands_call_machines_with_the_newest_ca(engine: Path, checkout: Path) -> None:
+def test_commands_use_the_newest_ca(engine: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
-    found, kept = state_of(bundle, made=2, done=2)
-    put(engine, found)
-    known = state.read(read("lab", checkout))
-    newest = kept["talosPairs"][2]
-    assert plain(known.bundle.os) == newest and known.bundle.k8s == bundle.k8s
-    assert known.bundle.bootstrap_token == kept["tokens"][1] != bundle.bootstrap_token
-    assert known.credentials.ca.decode() == newest["crt"] and issued_by(known.credentials.crt, newest)
-    assert known.rotating == ()
+    export, rotated = state_of(bundle, generated=2, done=2)
+    write_state(engine, export)
+    stack_state = state.read(read("lab", checkout))
+    newest = rotated["talosPairs"][2]
+    assert as_dict(stack_state.bundle.os) == newest and stack_state.bundle.k8s == bundle.k8s
+    assert stack_state.bundle.bootstrap_token == rotated["tokens"][1] != bundle.bootstrap_token
+    assert stack_state.credentials.ca.decode() == newest["crt"] and is_issued_by(stack_state.credentials.crt, newest)
+    assert stack_state.rotating == ()
 
 
-@pytest.mark.parametrize(("takes", "called_with"), [("12", 1), ("1", 1), ("2", 2)], ids=["both", "old", "new"])
-def test_while_machines_get_it_they_are_called_with_the_one_that_they_take(
-    takes: str, called_with: int, engine: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("accepted", "called_with"), [("12", 1), ("1", 1), ("2", 2)], ids=["both", "old", "new"])
+def test_credentials_that_nodes_accept_are_used_during_rotation(
+    accepted: str, called_with: int, engine: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    found, kept = state_of(generate_secrets("v1.6"), made=2, done=1)
-    put(engine, found)
-    pairs = kept["talosPairs"]
+    export, rotated = state_of(generate_secrets("v1.6"), generated=2, done=1)
+    write_state(engine, export)
+    pairs = rotated["talosPairs"]
 
     def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
-        assert all(pair["crt"] in credentials.ca.decode() for pair in pairs), "a machine may show any of them"
-        let_in = any(issued_by(credentials.crt, pairs[int(number)]) for number in takes)
-        return tuple(Answer(node, error="" if let_in else "closed the connection") for node in nodes)
+        assert all(pair["crt"] in credentials.ca.decode() for pair in pairs), "a node may present any of them"
+        is_accepted = any(is_issued_by(credentials.crt, pairs[int(number)]) for number in accepted)
+        return tuple(Answer(node, error="" if is_accepted else "closed the connection") for node in nodes)
 
     monkeypatch.setattr("talos_stacks.cli.running_configs.ask", ask)
     stack = read("lab", checkout)
-    known = state.read(stack)
-    assert known.rotating == ("talos",)
-    assert issued_by(taken(topology_of(stack).nodes, known).crt, pairs[called_with])
+    stack_state = state.read(stack)
+    assert stack_state.rotating == ("talos",)
+    assert is_issued_by(taken(topology_of(stack).nodes, stack_state).crt, pairs[called_with])
 
 
-def test_while_machines_get_it_nobody_gets_access(
-    engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    put(engine, state_of(generate_secrets("v1.6"), made=2, done=1)[0])
+def test_access_is_rejected_during_rotation(engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    write_state(engine, state_of(generate_secrets("v1.6"), generated=2, done=1)[0])
     assert main(["access", "--stack", "lab", "--user", "jane"]) == 1
-    said = capsys.readouterr()
-    assert "its Talos CA is being rotated; end that first: `make up STACK=lab`" in said.err and not said.out
+    output = capsys.readouterr()
+    assert "the Talos CA is being rotated; finish that first with `make up STACK=lab`" in output.err and not output.out
 
 
-@pytest.mark.parametrize(("in_the_file", "counts_on"), [(0, True), (1, True), (2, False)])
-def test_it_counts_on_only_when_the_last_rotation_has_ended(
-    in_the_file: int, counts_on: bool, engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize(("counter", "increments"), [(0, True), (1, True), (2, False)])
+def test_counter_is_incremented_only_after_the_last_rotation_completes(
+    counter: int, increments: bool, engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    found, _ = state_of(generate_secrets("v1.6"), made=1, done=1)
-    put(engine, found)
+    export, _ = state_of(generate_secrets("v1.6"), generated=1, done=1)
+    write_state(engine, export)
     (engine / "up").write_text("")
     file = checkout / "Pulumi.lab.yaml"
-    rotations = f"{{ generate: true, rotations: {{ talos: {in_the_file} }} }}"
+    rotations = f"{{ generate: true, rotations: {{ talos: {counter} }} }}"
     file.write_text(file.read_text().replace("{ generate: true }", rotations))
     assert main(["rotate-ca", "talos", "--stack", "lab", "--yes"]) == 0
-    said = capsys.readouterr().err
-    assert ("secrets.rotations.talos is 2 in Pulumi.lab.yaml now" in said) is counts_on
-    assert ("has a rotation that not all machines have yet: it goes on" in said) is not counts_on
-    asked = (engine / "arguments").read_text().splitlines()
-    runs = [line for line in asked if line.startswith(("config set", "up"))]
-    counting = "config set --path talos-stacks:cluster.secrets.rotations.talos 2 --stack lab --non-interactive"
-    assert runs == [*([counting] if counts_on else []), "up --yes --skip-preview --non-interactive --stack lab"]
+    output = capsys.readouterr().err
+    assert ("set secrets.rotations.talos to 2 in Pulumi.lab.yaml" in output) is increments
+    assert ("has a rotation that is not complete yet; resuming it" in output) is not increments
+    calls = (engine / "arguments").read_text().splitlines()
+    runs = [line for line in calls if line.startswith(("config set", "up"))]
+    increment = "config set --path talos-stacks:cluster.secrets.rotations.talos 2 --stack lab --non-interactive"
+    increment += " --color never"
+    assert runs == [*([increment] if increments else []), "up --yes --skip-preview --non-interactive --stack lab"]
 
 
-def test_a_token_is_counted_on_by_a_command_of_its_own(engine: Path, checkout: Path) -> None:
-    put(engine, state_of(generate_secrets("v1.6"), made=0, done=0)[0])
+def test_rotate_token_increments_its_own_counter(engine: Path, checkout: Path) -> None:
+    write_state(engine, state_of(generate_secrets("v1.6"), generated=0, done=0)[0])
     (engine / "up").write_text("")
     assert main(["rotate-token", "--stack", "lab", "--yes"]) == 0
-    counting = "config set --path talos-stacks:cluster.secrets.rotations.token 2 --stack lab --non-interactive"
-    assert counting in (engine / "arguments").read_text()
+    increment = "config set --path talos-stacks:cluster.secrets.rotations.token 2 --stack lab --non-interactive"
+    increment += " --color never"
+    assert increment in (engine / "arguments").read_text()
 
 
-def test_a_cluster_without_machines_has_nothing_to_rotate(
-    engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    put(engine, {"deployment": {"resources": []}})
+def test_rotation_requires_a_deployed_cluster(engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    write_state(engine, {"deployment": {"resources": []}})
     before = (checkout / "Pulumi.lab.yaml").read_text()
     assert main(["rotate-ca", "kubernetes", "--stack", "lab", "--yes"]) == 1
-    assert "no machine is on record in lab; bring it up first" in capsys.readouterr().err
+    assert "the state of lab has no nodes; run `make up STACK=lab` first" in capsys.readouterr().err
     assert (checkout / "Pulumi.lab.yaml").read_text() == before

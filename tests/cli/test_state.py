@@ -1,4 +1,4 @@
-"""The state of a stack through a pulumi that is a script: what is read, and what is said when nothing can be."""
+"""Reading a stack's state, and the errors when that fails, with a fake pulumi script."""
 
 import base64
 import json
@@ -23,15 +23,15 @@ def secret(value: Any) -> dict[str, str]:
     return {SIGNATURE: "1b47061264138c4ac30d75fd1eb44270", "plaintext": json.dumps(value)}
 
 
-def pair(of: KeyPair) -> dict[str, Any]:
+def pair(key_pair: KeyPair) -> dict[str, Any]:
     return {
-        "cert": base64.b64encode(of.crt.encode()).decode(),
-        "key": secret(base64.b64encode(of.key.encode()).decode()),
+        "cert": base64.b64encode(key_pair.crt.encode()).decode(),
+        "key": secret(base64.b64encode(key_pair.key.encode()).decode()),
     }
 
 
 def exported(bundle: Bundle, client: KeyPair) -> dict[str, Any]:
-    """A state as the engine exports it, with one key spelled as plugins of old spell it."""
+    """Return a state as Pulumi exports it, with one key in the spelling of old provider plugins."""
     outputs = {
         "machineSecrets": {
             "cluster": {"id": bundle.cluster_id, "secret": secret(bundle.cluster_secret)},
@@ -68,7 +68,7 @@ def exported(bundle: Bundle, client: KeyPair) -> dict[str, Any]:
 
 @pytest.fixture
 def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder for what pulumi prints; it writes its arguments down there."""
+    """Return the fake pulumi's folder. It prints the file named like its subcommand, and records its arguments."""
     folder = tmp_path / "engine"
     folder.mkdir()
     script = folder / "pulumi"
@@ -97,18 +97,18 @@ def test_secrets_and_credentials_come_from_the_state(engine: Path, checkout: Pat
     (engine / "config").write_text(f"warning: something\n{json.dumps(config)}\n")
     with (checkout / "Pulumi.lab.yaml").open("a") as file:
         file.write("  talos-stacks:own: { secure: v1:x }\n")
-    found = state.read(read("lab", checkout))
-    assert found.bundle == bundle
-    assert found.credentials.crt == client.crt.encode() and found.credentials.key == client.key.encode()
-    assert dict(found.config) == {"own": "hunter2"}
-    assert "hunter2" not in repr(found) and bundle.trustd_token not in repr(found)
+    stack_state = state.read(read("lab", checkout))
+    assert stack_state.bundle == bundle
+    assert stack_state.credentials.crt == client.crt.encode() and stack_state.credentials.key == client.key.encode()
+    assert dict(stack_state.config) == {"own": "hunter2"}
+    assert "hunter2" not in repr(stack_state) and bundle.trustd_token not in repr(stack_state)
     assert sorted((engine / "arguments").read_text().splitlines()) == [
-        "config --show-secrets --json --stack lab --non-interactive",
-        "stack export --show-secrets --stack lab --non-interactive",
+        "config --show-secrets --json --stack lab --non-interactive --color never",
+        "stack export --show-secrets --stack lab --non-interactive --color never",
     ]
 
 
-def test_an_engine_that_is_too_old_for_the_state_gives_way(
+def test_outdated_pulumi_on_path_falls_back_to_the_cached_one(
     engine: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     bundle = generate_secrets("v1.6")
@@ -119,92 +119,92 @@ def test_an_engine_that_is_too_old_for_the_state_gives_way(
     assert state.read(read("lab", checkout)).bundle == bundle
 
 
-def test_the_engine_is_not_asked_for_secrets_that_the_stack_file_does_not_have(engine: Path, checkout: Path) -> None:
+def test_config_is_not_read_if_the_stack_file_has_no_secrets(engine: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
     (engine / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
     assert state.read(read("lab", checkout)).config == {}
-    assert (engine / "arguments").read_text() == "stack export --show-secrets --stack lab --non-interactive\n"
+    assert (
+        engine / "arguments"
+    ).read_text() == "stack export --show-secrets --stack lab --non-interactive --color never\n"
 
 
 @pytest.mark.parametrize("days", [-100, 29])
-def test_an_identity_that_has_ended_or_soon_does_is_replaced_by_one_for_an_hour(
-    days: int, engine: Path, checkout: Path
-) -> None:
+def test_expiring_certificate_is_replaced_with_one_for_an_hour(days: int, engine: Path, checkout: Path) -> None:
     bundle, now = generate_secrets("v1.6"), datetime.now(UTC)
     old = client_certificate(bundle.os, lifetime=timedelta(days=365), now=now - timedelta(days=365 - days))
     (engine / "stack").write_text(json.dumps(exported(bundle, old)))
     (engine / "config").write_text("{}")
-    found = state.read(read("lab", checkout))
-    assert found.client == old.crt.encode() and found.credentials.crt != found.client
-    made = x509.load_pem_x509_certificate(found.credentials.crt)
-    made.verify_directly_issued_by(x509.load_pem_x509_certificate(bundle.os.crt.encode()))
-    assert made.subject.rfc4514_string() == "O=os:admin"
-    assert timedelta(minutes=55) < made.not_valid_after_utc - now < timedelta(minutes=65)
-    found.credentials.context()
+    stack_state = state.read(read("lab", checkout))
+    assert stack_state.client == old.crt.encode() and stack_state.credentials.crt != stack_state.client
+    cert = x509.load_pem_x509_certificate(stack_state.credentials.crt)
+    cert.verify_directly_issued_by(x509.load_pem_x509_certificate(bundle.os.crt.encode()))
+    assert cert.subject.rfc4514_string() == "O=os:admin"
+    assert timedelta(minutes=55) < cert.not_valid_after_utc - now < timedelta(minutes=65)
+    stack_state.credentials.context()
 
 
 @pytest.mark.parametrize(
-    ("said", "message"),
+    ("stderr", "message"),
     [
-        ("error: no stack named 'lab' found", "has no state here: bring it up with `make up STACK=lab`"),
+        ("error: no stack named 'lab' found", "does not exist in this backend; create it with `make up STACK=lab`"),
         ("error: getting stack: incorrect passphrase", "the passphrase is wrong"),
         ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", "set PULUMI_CONFIG_PASSPHRASE"),
-        ("warning: a\nerror: the backend is on fire\nmore", "did not return the state of lab: the backend is on fire"),
-        ("\n", "it did not say why"),
+        ("warning: a\nerror: the backend is on fire\nmore", "pulumi failed for stack lab: the backend is on fire"),
+        ("\n", "no error message"),
     ],
 )
-def test_what_the_engine_says_becomes_one_sentence(said: str, message: str, engine: Path, checkout: Path) -> None:
-    (engine / "fails").write_text(said)
+def test_pulumi_error_becomes_one_line(stderr: str, message: str, engine: Path, checkout: Path) -> None:
+    (engine / "fails").write_text(stderr)
     with pytest.raises(CliError) as caught:
         state.read(read("lab", checkout))
     assert message in str(caught.value) and "\n" not in str(caught.value)
 
 
-def test_a_state_that_a_lab_has_is_looked_for_inside(
+def test_error_mentions_a_running_lab(
     engine: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (engine / "fails").write_text("error: PULUMI_ACCESS_TOKEN must be set")
     for name in ("LAB_HOME", "LAB_STACK"):
         monkeypatch.delenv(name, raising=False)
 
-    def said() -> str:
+    def read_error() -> str:
         with pytest.raises(CliError) as caught:
             state.read(read("lab", checkout))
         return str(caught.value)
 
-    outside = said()
+    outside = read_error()
     for home in (checkout / ".lab", tmp_path / "elsewhere"):
         (home / "lab").mkdir(parents=True)
-        noted = home / "lab" / "run.json"
-        noted.write_text('{"pid": 1}')
-        assert said() == (
-            f"{outside}. A lab of lab is up and has a state of its own: for that one, run this in"
-            " `make lab-shell STACK=lab`, or after `.venv/bin/talos-stacks-lab run lab --`"
+        run_file = home / "lab" / "run.json"
+        run_file.write_text('{"pid": 1}')
+        assert read_error() == (
+            f"{outside}. A lab of lab is running with its own state; to use that, run this command in"
+            " `make lab-shell STACK=lab`, or prefix it with `.venv/bin/talos-stacks-lab run lab --`"
         )
-        noted.write_text('{"pid": 1, "ending": true}')
-        assert said() == outside
+        run_file.write_text('{"pid": 1, "ending": true}')
+        assert read_error() == outside
         for other in ("[]", '{"pid": "1"}', '{"pid": 99999999}'):
-            noted.write_text(other)
-            assert said() == outside
+            run_file.write_text(other)
+            assert read_error() == outside
         monkeypatch.setenv("LAB_HOME", str(tmp_path / "elsewhere"))
-    noted.write_text('{"pid": 1}')
+    run_file.write_text('{"pid": 1}')
     monkeypatch.setenv("LAB_STACK", "lab")
-    assert said() == outside
+    assert read_error() == outside
 
 
 @pytest.mark.parametrize("text", ["", "hunter2", "{}", '{"deployment": null}', '{"deployment": {"resources": []}}'])
-def test_a_state_without_secrets_is_said(text: str, engine: Path, checkout: Path) -> None:
+def test_state_without_machine_secrets_is_an_error(text: str, engine: Path, checkout: Path) -> None:
     (engine / "stack").write_text(text)
     with pytest.raises(CliError) as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)
 
 
-def test_secrets_that_are_broken_are_said_without_them(engine: Path, checkout: Path) -> None:
+def test_corrupt_secrets_are_reported_but_not_shown(engine: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
-    found = exported(bundle, client_certificate(bundle.os))
-    found["deployment"]["resources"][2]["outputs"]["machineSecrets"]["certs"]["os"]["key"] = "hunter2!"
-    (engine / "stack").write_text(json.dumps(found))
+    export = exported(bundle, client_certificate(bundle.os))
+    export["deployment"]["resources"][2]["outputs"]["machineSecrets"]["certs"]["os"]["key"] = "hunter2!"
+    (engine / "stack").write_text(json.dumps(export))
     with pytest.raises(CliError, match="cannot be read") as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)

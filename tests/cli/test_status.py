@@ -1,4 +1,4 @@
-"""`talos-stacks status` against machines with real etcd: all is well, something is not, something is unknown."""
+"""`talos-stacks status` against simulated nodes with real etcd: healthy, unhealthy and unknown states."""
 
 import re
 import shutil
@@ -41,35 +41,35 @@ def ready(lab: Lab, name: str) -> bool:
 
 @pytest.fixture
 def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Commands:
-    found = Commands(up, tmp_path / "checkout")
-    found.known(monkeypatch)
+    runner = Commands(up, tmp_path / "checkout")
+    runner.patch_state(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
-    known = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
+    stack_state = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
     monkeypatch.setattr("talos_stacks.cli.backend.revealed", lambda _: ())
-    monkeypatch.setattr("talos_stacks.cli.state.of", lambda *_: known)
-    monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: known)
+    monkeypatch.setattr("talos_stacks.cli.state.of", lambda *_: stack_state)
+    monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: stack_state)
     monkeypatch.setattr("talos_stacks.cli.rendered_configs.Prepared.final", lambda _, node: applied[node.name])
-    shutil.rmtree(found.folder / "patches")
-    shutil.copytree(ROOT / "patches", found.folder / "patches", ignore=shutil.ignore_patterns("node", "zone"))
-    return found
+    shutil.rmtree(runner.folder / "patches")
+    shutil.copytree(ROOT / "patches", runner.folder / "patches", ignore=shutil.ignore_patterns("node", "zone"))
+    return runner
 
 
 def configuration(lab: Lab, name: str) -> str:
     return lab.configuration(name, "worker" if name == "w1" else "controlplane", vip=True)
 
 
-async def test_it_watches_until_it_is_ended(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_watch_refreshes_until_interrupted(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     shown = Mock(side_effect=[None, None, CliError("enough")])
     monkeypatch.setattr("talos_stacks.cli.status.display.say_json", shown)
     since = len(commands.lab.journal.entries)
     await commands.run("status", "--watch", "--interval", "0", "--output", "json")
-    calls = [(each["machine"], each.get("method")) for each in commands.lab.journal.entries[since:]]
+    calls = [(item["machine"], item.get("method")) for item in commands.lab.journal.entries[since:]]
     assert shown.call_count == calls.count(("w1", "Version")) == 3
 
 
-async def test_of_a_cluster_that_is_well_every_column_is_known(commands: Commands) -> None:
-    found = await commands.json("status", code=2)
-    rows = {row["name"]: row for row in found["nodes"]}
+async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> None:
+    result = await commands.json("status", code=2)
+    rows = {row["name"]: row for row in result["nodes"]}
     assert sorted(rows) == ["cp1", "cp2", "cp3", "w1"]
     for row in rows.values():
         assert None not in row.values(), row
@@ -78,12 +78,12 @@ async def test_of_a_cluster_that_is_well_every_column_is_known(commands: Command
         assert row["kubelet"] == "v1.35.0" and row["certificateUntil"] > "2026"
     assert sorted(rows[name]["etcd"] for name in ("cp1", "cp2", "cp3")) == ["leader", "voter", "voter"]
     assert rows["w1"]["etcd"] == "none"
-    cluster = found["cluster"]
+    cluster = result["cluster"]
     assert (cluster["members"], cluster["voters"], cluster["endpointAnswers"]) == (3, 3, True)
     assert set(cluster["certificates"]) == {"talosCA", "kubernetesCA", "aggregatorCA", "etcdCA", "talosClient"}
-    assert found["findings"] == []
-    # These machines were installed without a factory, so their schematic is none of the stack file's.
-    assert [line.split(":")[0] for line in found["todo"]] == ["cp1", "cp2", "cp3", "w1"]
+    assert result["findings"] == []
+    # These nodes were installed without the Image Factory, so their schematic differs from the stack file's.
+    assert [line.split(":")[0] for line in result["todo"]] == ["cp1", "cp2", "cp3", "w1"]
     code, out, _ = await commands.run("status")
     assert code == 2 and out.splitlines()[0].split() == [
         *("NAME", "ROLE", "VERSION", "SCHEMATIC", "STAGE", "READY", "ETCD", "TIME", "KUBELET", "CORDONED"),
@@ -91,23 +91,25 @@ async def test_of_a_cluster_that_is_well_every_column_is_known(commands: Command
     ]
 
 
-async def test_the_page_says_what_the_machines_say(commands: Commands) -> None:
+async def test_html_page_shows_the_node_status(commands: Commands) -> None:
     commands.cluster["versions"]["talos"] = "v1.13.10"
     code, page, _ = await commands.run("status", "--output", "html")
     assert code == 2 and page.startswith("<!doctype html>") and page.endswith("</html>\n")
     text = " ".join(re.sub(r"<style>.*?</style>|<[^>]+>", " ", page, flags=re.S).split())
-    assert "all is well" in text and "`up` would still: w1: install v1.13.10" in text
+    assert "healthy" in text and "`up` would still: w1: install v1.13.10" in text
     assert re.search(r"w1 v1\.13\.0 running none v1\.35\.0 in step", text)
 
 
-async def test_what_up_would_still_do_is_said_for_each_machine(commands: Commands) -> None:
+async def test_pending_talos_upgrade_is_listed_per_node(commands: Commands) -> None:
     commands.cluster["versions"]["talos"] = "v1.13.10"
-    found = await commands.json("status", code=2)
-    assert found["todo"] == [f"{name}: install v1.13.10" for name in ("cp1", "cp2", "cp3", "w1")]
-    assert (found["cluster"]["talos"], found["cluster"]["kubernetes"]) == ("v1.13.0", "v1.35.0"), "what runs"
+    result = await commands.json("status", code=2)
+    assert result["todo"] == [f"{name}: install v1.13.10" for name in ("cp1", "cp2", "cp3", "w1")]
+    assert (result["cluster"]["talos"], result["cluster"]["kubernetes"]) == ("v1.13.0", "v1.35.0"), (
+        "the running versions"
+    )
 
 
-async def test_another_kubernetes_and_an_upgrade_that_did_not_end_are_to_be_done(
+async def test_pending_kubernetes_change_and_interrupted_upgrade_are_listed(
     commands: Commands, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     commands.cluster["versions"]["kubernetes"] = "v1.35.4"
@@ -115,73 +117,75 @@ async def test_another_kubernetes_and_an_upgrade_that_did_not_end_are_to_be_done
     monkeypatch.setattr(Prepared, "final", lambda _, node: newer[node.name])
     nodes = (await api(commands.lab)).nodes
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: Marker(Phase.INSTALLED, "1", "image").text}}})
-    found = await commands.json("status", code=2)
+    result = await commands.json("status", code=2)
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
-    assert all("move its Kubernetes to v1.35.4" in line for line in found["todo"])
-    assert [line.endswith("end its upgrade") for line in found["todo"]] == [False, False, False, True]
+    assert all("change Kubernetes to v1.35.4" in line for line in result["todo"])
+    assert [line.endswith("complete its upgrade") for line in result["todo"]] == [False, False, False, True]
 
 
-async def test_machines_that_are_still_to_leave_are_to_be_done_and_those_without_an_entry_named(
+async def test_retiring_and_unlisted_nodes_are_reported(
     commands: Commands,
 ) -> None:
     commands.cluster["nodes"][2]["retire"] = True
-    (gone,) = (node for node in commands.cluster["nodes"] if node["name"] == "w1")
-    commands.cluster["nodes"].remove(gone)
-    found = await commands.json("status", code=2)
-    rows = {row["name"]: row for row in found["nodes"]}
+    (removed,) = (node for node in commands.cluster["nodes"] if node["name"] == "w1")
+    commands.cluster["nodes"].remove(removed)
+    result = await commands.json("status", code=2)
+    rows = {row["name"]: row for row in result["nodes"]}
     assert rows["cp3"]["stage"] == "running" and rows["cp3"]["etcd"] in ("leader", "voter")
-    assert found["todo"][-1] == "cp3: leave the cluster"
-    assert found["findings"] == ["w1 is in the state and not in the stack file: a preview says what to do"]
+    assert result["todo"][-1] == "cp3: remove it from the cluster"
+    assert result["findings"] == ["w1 is in the state but not in the stack file; run a preview for the fix"]
     state.read(None).configurations.pop("cp3")  # type: ignore[arg-type, attr-defined]  # it has left
-    found = await commands.json("status", code=2)
-    assert [row["name"] for row in found["nodes"]] == ["cp1", "cp2"]
+    result = await commands.json("status", code=2)
+    assert [row["name"] for row in result["nodes"]] == ["cp1", "cp2"]
 
 
-async def test_a_staged_configuration_and_one_that_somebody_else_changed_are_told_apart(commands: Commands) -> None:
+async def test_staged_config_is_distinguished_from_manual_edit(commands: Commands) -> None:
     patch = "machine:\n  sysctls:\n    vm.own: '1'\n"
     lab = commands.lab
     changed = lab.configuration("w1", "worker", patch, vip=True)
     await lab.apply(lab.named("w1"), changed, mode=ApplyConfigurationRequest.STAGED)
     try:
-        found = await commands.json("status", code=2)
-        assert {row["name"]: row["configuration"] for row in found["nodes"]}["w1"] == "differs"
+        result = await commands.json("status", code=2)
+        assert {row["name"]: row["configuration"] for row in result["nodes"]}["w1"] == "differs"
         applied = state.read(None).configurations  # type: ignore[arg-type]
         before, applied["w1"] = applied["w1"], changed  # type: ignore[index]
-        found = await commands.json("status", code=2)
-        assert {row["name"]: row["configuration"] for row in found["nodes"]}["w1"] == "staged"
-        assert "w1: its configuration is staged: it takes what was applied with its next reboot" in found["findings"]
+        result = await commands.json("status", code=2)
+        assert {row["name"]: row["configuration"] for row in result["nodes"]}["w1"] == "staged"
+        assert "w1: its machine config is staged, and takes effect at the next reboot" in result["findings"]
     finally:
         await lab.apply(lab.named("w1"), configuration(lab, "w1"), mode=ApplyConfigurationRequest.NO_REBOOT)
     assert before != changed
 
 
-async def test_a_machine_that_is_off_is_unknown_and_the_rest_is_told(commands: Commands) -> None:
+async def test_powered_off_node_is_unknown_and_others_are_reported(commands: Commands) -> None:
     await commands.lab.named("w1").power_off()
-    found = await commands.json("status", code=2)
-    row = next(row for row in found["nodes"] if row["name"] == "w1")
+    result = await commands.json("status", code=2)
+    row = next(row for row in result["nodes"] if row["name"] == "w1")
     assert (row["version"], row["stage"], row["configuration"], row["time"]) == (None, None, None, None)
-    assert any(line.startswith("w1 is unknown: no connection to ") for line in found["findings"])
-    assert not any(line.startswith("cp") for line in found["findings"])
+    assert any(line.startswith("w1 is unknown: no connection to ") for line in result["findings"])
+    assert not any(line.startswith("cp") for line in result["findings"])
     await commands.lab.named("w1").power_on()
     await until(lambda: ready(commands.lab, "w1"), "w1 is back")
 
 
-async def test_where_no_machine_answers_it_is_an_error(commands: Commands) -> None:
+async def test_no_reachable_node_is_an_error(commands: Commands) -> None:
     for node in commands.cluster["nodes"]:
         node["address"] = node["address"].replace(commands.lab.network, "127.99.99")
     commands.cluster["network"] |= {"nodes": "127.99.99.0/24", "vip": "127.99.99.5"}
     code, _, err = await commands.run("status")
-    assert code == 1 and "no machine of demo answers" in err
+    assert code == 1 and "no node of demo is reachable" in err
 
 
-async def test_a_reader_sees_all_but_configurations(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
-    reader = await commands.reader()
-    found = await commands.json("status", "--talosconfig", str(reader), code=2)
-    assert {row["configuration"] for row in found["nodes"]} == {None}
-    assert {row["stage"] for row in found["nodes"]} == {"running"}
-    assert found["findings"] == [] and found["cluster"]["endpointAnswers"] is None
+async def test_reader_role_sees_everything_but_machine_configs(
+    commands: Commands, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reader = await commands.write_talosconfig()
+    result = await commands.json("status", "--talosconfig", str(reader), code=2)
+    assert {row["configuration"] for row in result["nodes"]} == {None}
+    assert {row["stage"] for row in result["nodes"]} == {"running"}
+    assert result["findings"] == [] and result["cluster"]["endpointAnswers"] is None
     _, out, _ = await commands.run("status", "--talosconfig", str(reader))
-    assert "was not checked, so Nodes are unknown: only the role os:admin" in out and "does not answer" not in out
+    assert "was not checked, so Nodes are unknown: only the role os:admin" in out and "is unreachable" not in out
 
 
 @pytest.mark.parametrize(
@@ -190,14 +194,14 @@ async def test_a_reader_sees_all_but_configurations(commands: Commands, monkeypa
         "machine: {nothing: 1}",
         "machine: {{ nothing }}",
         "machine: [{{ secret('password') }}",
-        "cluster: {clusterName: another}",  # Talos takes it: only a check finds it
+        "cluster: {clusterName: another}",  # valid for Talos; only a check rejects it
     ],
 )
-async def test_a_stack_file_with_faults_is_said_and_the_cluster_looked_at(
+async def test_status_works_despite_errors_in_the_files(
     commands: Commands, monkeypatch: pytest.MonkeyPatch, text: str
 ) -> None:
     monkeypatch.setattr(Prepared, "final", FINAL)
     (commands.folder / "patches/all/99-fault.yaml.j2").write_text(text)
-    found = await commands.json("status", code=2)
-    assert any(line.startswith("the files have faults") for line in found["findings"])
-    assert {row["configuration"] for row in found["nodes"]} == {"in step"}
+    result = await commands.json("status", code=2)
+    assert any(line.startswith("the files have errors") for line in result["findings"])
+    assert {row["configuration"] for row in result["nodes"]} == {"in step"}

@@ -11,7 +11,7 @@ class Terminal(io.StringIO):
 
 
 @pytest.mark.parametrize(
-    ("stream", "variables", "coloured"),
+    ("stream", "variables", "colored"),
     [
         (Terminal(), {}, True),
         (io.StringIO(), {}, False),
@@ -20,12 +20,12 @@ class Terminal(io.StringIO):
         (Terminal(), {"TERM": "dumb"}, False),
     ],
 )
-def test_colour_is_for_terminals_that_want_it(
-    stream: io.StringIO, variables: dict[str, str], coloured: bool, monkeypatch: pytest.MonkeyPatch
+def test_color_is_used_only_on_terminals_that_allow_it(
+    stream: io.StringIO, variables: dict[str, str], colored: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("NO_COLOR", raising=False)
     monkeypatch.setenv("TERM", "xterm")
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    assert paint("a", "red", stream) == ("\x1b[31ma\x1b[0m" if coloured else "a")
+    assert paint("a", "red", stream) == ("\x1b[31ma\x1b[0m" if colored else "a")
     assert paint("", "red", stream) == ""

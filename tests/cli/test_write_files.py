@@ -1,4 +1,4 @@
-"""Files of a stack that are written into a checkout."""
+"""Writing a stack's generated files into a project."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ STACK = "# prod\nconfig:\n  talos-stacks:cluster:\n    name: prod\n"
 FILES = {"Pulumi.prod.yaml": STACK, "patches/all/71-prod.yaml.j2": "machine: {}\n"}
 
 
-def test_a_stack_file_that_the_engine_has_written_into_is_still_the_same(tmp_path: Path) -> None:
+def test_stack_file_with_pulumis_additions_counts_as_unchanged(tmp_path: Path) -> None:
     write("prod", FILES, tmp_path, force=False)
     file = tmp_path / "Pulumi.prod.yaml"
     file.write_text(f"encryptionsalt: v1:abc\n{STACK}  talos-stacks:machineSecrets:\n    secure: v1:def\n")
@@ -20,7 +20,7 @@ def test_a_stack_file_that_the_engine_has_written_into_is_still_the_same(tmp_pat
     assert file.read_text() == before
 
 
-def test_another_cluster_is_not_written_over(tmp_path: Path) -> None:
+def test_different_cluster_is_not_overwritten(tmp_path: Path) -> None:
     write("prod", FILES, tmp_path, force=False)
     with pytest.raises(CliError, match="these files differ"):
         write("prod", {**FILES, "Pulumi.prod.yaml": STACK.replace("name: prod", "name: other")}, tmp_path, force=False)

@@ -157,7 +157,7 @@ def _print_steps(options: argparse.Namespace, stack: str, steps: Sequence[Remain
         say_json([_to_json(step) for step in steps])
         return
     for number, step in enumerate(steps, 1):
-        say(f"{number}. {step.problem}{paint(' (may stay)', 'dim') if step.may_stay else ''}; {step.cure}")
+        say(f"{number}. {step.problem}{paint(' (optional)', 'dim') if step.may_stay else ''}; {step.cure}")
     if all(step.may_stay for step in steps):
         say(f"{paint('nothing else is left of kubeadm', 'green')}; `make preview STACK={stack}` should show no changes")
 

@@ -1,4 +1,4 @@
-"""The page that a rehearsal leaves, read as text and in a real browser."""
+"""The HTML report, checked as text and in a real browser."""
 
 import json
 import os
@@ -17,7 +17,7 @@ from talos_stacks.simulator.timeline import lanes
 from tests.checkout import ROOT
 
 JOURNAL = [json.loads(line) for line in (Path(__file__).parent / "journal.jsonl").read_text().splitlines()]
-"""A cluster comes up, one control plane is power-cycled, and then all machines get a change that needs a reboot."""
+"""A cluster is created, one control plane is power-cycled, and then all nodes get a change that needs a reboot."""
 PROXY = {
     "path": "machine.env.HTTP_PROXY",
     "kind": "added",
@@ -27,13 +27,16 @@ PROXY = {
 }
 TOKEN = {"path": "machine.registries.config.x.auth.password", "kind": "changed", "secret": True, "cause": None}
 PICTURE = os.environ.get("SCREENSHOT")
-"""Where the picture of the docs goes: `make screenshot` sets it."""
+"""The path of the screenshot in the docs. `make screenshot` sets it."""
 
 
 def cluster() -> dict[str, Any]:
-    planes = [("controlplane", f"lab-controlplane-0{number}", f"127.0.10.1{number}") for number in (1, 2, 3)]
+    control_planes = [("controlplane", f"lab-controlplane-0{number}", f"127.0.10.1{number}") for number in (1, 2, 3)]
     workers = [("worker", f"lab-worker-0{number}", f"127.0.10.2{number}") for number in (1, 2)]
-    nodes = [{"name": name, "role": role, "address": at, "image": "default"} for role, name, at in (*planes, *workers)]
+    nodes = [
+        {"name": name, "role": role, "address": at, "image": "default"}
+        for role, name, at in (*control_planes, *workers)
+    ]
     return {
         "name": "lab",
         "platform": "bare-metal",
@@ -43,9 +46,9 @@ def cluster() -> dict[str, Any]:
     }
 
 
-def page(**more: Any) -> str:
+def page(**overrides: Any) -> str:
     names = [node["name"] for node in cluster()["zones"][0]["nodes"]]
-    said: dict[str, Any] = {
+    defaults: dict[str, Any] = {
         "about": "A rehearsal on simulated machines, 2026-12-23 23:47 UTC",
         "is_well": True,
         "verdict": "up after 30 s",
@@ -57,24 +60,24 @@ def page(**more: Any) -> str:
         "lanes": lanes(JOURNAL),
         "unit": "Simulated time, 20 times as fast as real time",
     }
-    return html(Page(**{**said, **more}))
+    return html(Page(**{**defaults, **overrides}))
 
 
-def test_the_timeline_says_what_the_machines_saw() -> None:
-    found = {lane.name: lane for lane in lanes(JOURNAL)}
-    assert list(found)[:2] == ["etcd", "Kubernetes API"] and len(found) == 7
-    told = [span.says for span in found["etcd"].spans]
-    assert told == ["1 of 1 vote", "2 of 2 vote", *["3 of 3 vote", "2 of 3 vote"] * 4, "3 of 3 vote"]
-    assert "lost" not in {span.state for span in found["etcd"].spans}
-    worker = found["lab-worker-01"]
+def test_timeline_reflects_the_journal() -> None:
+    by_name = {lane.name: lane for lane in lanes(JOURNAL)}
+    assert list(by_name)[:2] == ["etcd", "Kubernetes API"] and len(by_name) == 7
+    labels = [span.says for span in by_name["etcd"].spans]
+    assert labels == ["1 of 1 vote", "2 of 2 vote", *["3 of 3 vote", "2 of 3 vote"] * 4, "3 of 3 vote"]
+    assert "lost" not in {span.state for span in by_name["etcd"].spans}
+    worker = by_name["lab-worker-01"]
     first = ["booting", "maintenance", "installing", "booting", "running"]
     assert [span.state for span in worker.spans] == [*first, "booting", "running"]
     assert [mark.says for mark in worker.marks][:2] == ["configured", "ready in Kubernetes"]
     assert Mark(worker.marks[0].at, "configured", "configured") == worker.marks[0]
-    assert [mark.says for mark in found["lab-worker-02"].marks if mark.state == "fault"] == ["delay on"]
+    assert [mark.says for mark in by_name["lab-worker-02"].marks if mark.state == "fault"] == ["delay on"]
 
 
-def test_a_lost_majority_and_an_api_that_does_not_answer_are_seen() -> None:
+def test_timeline_shows_quorum_loss_and_api_outage() -> None:
     events = ["etcd-bootstrap", "etcd-up", "apiserver-up", "etcd-down", "etcd-up", "apiserver-up"]
     entries = [{"at": 10.0 * number, "machine": "one", "event": event} for number, event in enumerate(events)]
     etcd, api = lanes(entries)
@@ -82,19 +85,19 @@ def test_a_lost_majority_and_an_api_that_does_not_answer_are_seen() -> None:
     assert [(span.start, span.state) for span in api.spans] == [(20, "running"), (30, "lost"), (50, "running")]
 
 
-def test_hours_in_which_nothing_happens_take_little_room() -> None:
+def test_axis_collapses_long_gaps() -> None:
     axis = Axis([Lane("one", (Span(0, 100, "running", ""), Span(8000, 8070, "running", "")))])
     assert (axis.at(0), axis.at(100), axis.at(8000), axis.at(8070)) == (0, 50, 65, 100)
     assert clock(8070) == "2:14:30"
 
 
-def test_machines_with_the_same_changes_are_one_group() -> None:
+def test_nodes_with_identical_changes_are_grouped() -> None:
     nodes = [{"node": name, "only": None, "changes": [PROXY]} for name in "ab"]
     nodes += [{"node": "c", "only": None, "changes": []}, {"node": "d", "only": "new", "changes": []}]
     assert [(group.machines, group.only) for group in grouped(nodes)] == [(("a", "b"), None), (("d",), "new")]
 
 
-def test_nothing_on_the_page_is_markup_of_somebody_else_or_comes_from_elsewhere() -> None:
+def test_page_escapes_input_and_loads_nothing_external() -> None:
     bad = "<script>alert(1)</script>"
     changes = grouped([{"node": bad, "only": None, "changes": [{**PROXY, "new": bad, "cause": bad}, TOKEN]}])
     text = page(verdict=bad, about=bad, findings=[bad], changes=changes)
@@ -105,14 +108,14 @@ def test_nothing_on_the_page_is_markup_of_somebody_else_or_comes_from_elsewhere(
 
 @pytest.fixture
 def browser() -> str:
-    found = shutil.which("chromium") or shutil.which("google-chrome")
-    if not found and not os.environ.get("CI"):
+    executable = shutil.which("chromium") or shutil.which("google-chrome")
+    if not executable and not os.environ.get("CI"):
         pytest.skip("chromium is not on PATH")
-    assert found, "CI installs chromium"
-    return found
+    assert executable, "CI installs chromium"
+    return executable
 
 
-def opened(browser: str, folder: Path, *arguments: str) -> str:
+def run_browser(browser: str, folder: Path, *arguments: str) -> str:
     quiet = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic"]
     as_root = ["--no-sandbox"] if os.geteuid() == 0 else []
     start = [browser, "--headless", "--disable-gpu", "--no-first-run", f"--user-data-dir={folder / 'profile'}"]
@@ -133,25 +136,24 @@ addEventListener("load", () => {{
 
 
 @pytest.mark.parametrize(("width", "bar"), [(360, 300), (1100, 800)])
-def test_a_phone_and_a_screen_show_all_of_it_without_scrolling_sideways(
-    width: int, bar: int, browser: str, tmp_path: Path
-) -> None:
+def test_browser_shows_page_without_horizontal_scrolling(width: int, bar: int, browser: str, tmp_path: Path) -> None:
     inner = page().replace("&", "&amp;").replace('"', "&quot;")
     (tmp_path / "page.html").write_text(MEASURE.format(width=width, page=inner))
-    shown = re.search(
-        r"<p>seen (\d+) (\d+) (\d+) (\d+)</p>", opened(browser, tmp_path, "--dump-dom", f"file://{tmp_path}/page.html")
+    measured = re.search(
+        r"<p>seen (\d+) (\d+) (\d+) (\d+)</p>",
+        run_browser(browser, tmp_path, "--dump-dom", f"file://{tmp_path}/page.html"),
     )
-    assert shown
-    wide, loaded, spans, lane = map(int, shown.groups())
+    assert measured
+    wide, loaded, spans, lane = map(int, measured.groups())
     assert (wide, loaded) == (width, 0)
     assert spans > 30 and lane >= bar
 
 
-def test_a_browser_makes_a_picture_and_a_print_of_it(browser: str, tmp_path: Path) -> None:
+def test_browser_renders_picture_and_pdf(browser: str, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(page())
     picture = ROOT / PICTURE if PICTURE else tmp_path / "page.png"
-    where = f"file://{tmp_path}/page.html"
-    opened(browser, tmp_path, "--window-size=1100,1080", f"--screenshot={picture}", where)
+    url = f"file://{tmp_path}/page.html"
+    run_browser(browser, tmp_path, "--window-size=1100,1080", f"--screenshot={picture}", url)
     assert struct.unpack(">II", picture.read_bytes()[16:24]) == (1100, 1080)
-    opened(browser, tmp_path, f"--print-to-pdf={tmp_path}/page.pdf", "--no-pdf-header-footer", where)
+    run_browser(browser, tmp_path, f"--print-to-pdf={tmp_path}/page.pdf", "--no-pdf-header-footer", url)
     assert (tmp_path / "page.pdf").read_bytes().count(b"/Type /Page\n") in (1, 2)

@@ -1,4 +1,4 @@
-"""Machines that answer from memory, and the state of their stack."""
+"""Fake nodes that answer from memory, and the Pulumi state of their stack."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -14,8 +14,8 @@ from talos_stacks.topology import Node
 
 
 @dataclass
-class Fleet:
-    """The machines of the lab stack in a checkout."""
+class FakeNodes:
+    """The nodes of the lab stack. ``texts`` has their running machine configs."""
 
     checkout: Path
     bundle: Bundle
@@ -24,18 +24,18 @@ class Fleet:
     texts: dict[str, str] = field(default_factory=dict)
 
     def state(self, stack: StackFile) -> State:
-        """The state of the stack, with the secrets as they are now."""
+        """Return the stack's state, with the current secrets."""
         return State(self.bundle, self.credentials, dict(self.secrets))
 
     def apply(self) -> None:
-        """Give every machine what the checkout says now."""
+        """Give every node the machine config that the files render to now."""
         stack = read("lab", self.checkout)
         prepared = prepare(stack, state=self.state(stack))
         self.texts.update({node.name: prepared.final(node) for node in prepared.nodes([])})
 
-    def ask(self, nodes: Sequence[Node], given: Credentials) -> tuple[Answer, ...]:
-        """Answer as cli.running does."""
-        assert given.crt == self.credentials.crt
+    def ask(self, nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
+        """Replace ``running_configs.ask``."""
+        assert credentials.crt == self.credentials.crt
         return tuple(
             Answer(node, self.texts[node.name]) if node.name in self.texts else Answer(node, error="it is off")
             for node in nodes

@@ -1,0 +1,90 @@
+"""`talos-stacks reset`, `wipe` and `destroy` against simulated nodes with real etcd."""
+
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.simulator.machine.hardware import Disk
+from tests.cli.machines import Commands
+from tests.simulator.machine.lab import Lab, until
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+
+
+@pytest.fixture
+def commands(cluster: Lab, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> Commands:
+    runner = Commands(cluster, tmp_path_factory.mktemp("ends") / "checkout")
+    runner.patch_state(monkeypatch)
+    monkeypatch.setattr("sys.stdin", open("/dev/null"))  # noqa: SIM115, PTH123
+    return runner
+
+
+async def test_nothing_is_done_without_confirmation(commands: Commands) -> None:
+    for *arguments, wiped in (
+        ("reset", "w1", "STATE and EPHEMERAL will be wiped\nthis erases all of /var, including local volumes"),
+        ("wipe", "w1", "/dev/sdb", "/dev/sdb will be wiped"),
+    ):
+        code, _, err = await commands.run(*arguments)
+        assert code == 1 and wiped in err and "nothing was done; confirm it with --yes" in err
+    assert not commands.lab.events("reset")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (("reset", "w9"), "there is no node w9 in demo; available nodes: cp1, cp2, cp3, w1"),
+        (("reset", "w1", "--system-labels-to-wipe", "EPHEMERAL"), "without STATE, the node keeps its machine config"),
+        (("wipe", "w1", "/dev/nothing"), "/dev/nothing is no disk beside that of Talos"),
+    ],
+)
+async def test_invalid_node_label_or_disk_is_rejected(
+    commands: Commands, arguments: tuple[str, ...], message: str
+) -> None:
+    code, _, err = await commands.run(*arguments, "--yes")
+    assert code == 1 and message in err
+    assert not commands.lab.events("reset")
+
+
+async def test_destroy_is_rejected_during_a_kubeadm_migration(commands: Commands) -> None:
+    old = {"name": "master-1", "role": "controlplane", "address": f"{commands.lab.network}.41"}
+    commands.cluster |= {"kubeadm": {"nodes": [old]}, "secrets": {"importFrom": "secrets.yaml"}}
+    commands.cluster["nodes"][0]["replaces"] = "master-1"
+    code, _, err = await commands.run("destroy", "--yes")
+    assert code == 1 and "share one etcd cluster with kubeadm nodes, which would lose quorum" in err
+
+
+async def test_system_disk_is_not_wiped(commands: Commands) -> None:
+    disks = await commands.lab.call(commands.lab.named("w1"), "Disks")
+    system = next(disk.device_name for disk in disks.messages[0].disks if disk.system_disk)
+    code, _, err = await commands.run("wipe", "w1", system, "--yes")
+    assert code == 1 and f"{system} is no disk beside that of Talos" in err
+    assert not commands.lab.events("reset")
+
+
+async def test_control_plane_leaves_etcd_before_reset(commands: Commands) -> None:
+    code, out, err = await commands.run("reset", "cp3", "--yes")
+    assert code == 0, err
+    assert "cp3 was reset; run `pulumi up --refresh --stack demo` to configure it again" in out
+    assert [entry["member"] for entry in commands.lab.events("etcd-left")] == ["cp3"]
+    machine = commands.lab.named("cp3")
+    await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
+    assert not commands.lab.events("violation")
+
+
+async def test_wiping_one_of_two_control_planes_needs_accept_quorum_loss(commands: Commands) -> None:
+    """The third control plane is in maintenance mode since the previous test."""
+    machine = commands.lab.named("cp2")
+    machine.hardware = replace(machine.hardware, disks=(*machine.hardware.disks, Disk("/dev/sdb")))
+    commands.cluster["nodes"].pop(2)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(
+            "talos_stacks.lifecycle.node.kubernetes_node.nodes.cordon", None
+        )  # the node must not be cordoned before the quorum check
+        code, _, err = await commands.run("wipe", "cp2", "/dev/sdb", "--yes")
+    assert code == 1 and "etcd has 2 voters" in err and "if two are intended, set rollout.acceptQuorumLoss" in err
+    assert not commands.lab.events("reset", "cp2")
+    commands.cluster["rollout"]["acceptQuorumLoss"] = True
+    code, out, err = await commands.run("wipe", "cp2", "/dev/sdb", "--yes")
+    assert code == 0, err
+    assert "cp2: wiped /dev/sdb; the node is schedulable again" in out
+    assert len(commands.lab.events("reset", "cp2")) == 1
