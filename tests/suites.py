@@ -15,8 +15,7 @@ INTEGRATION = (
     "tests/machineconfig/test_other_links.py::test_talos_library_accepts",
     "tests/machineconfig/test_recipes.py::test_talos_library_accepts",
     "tests/oracle/",
-    "tests/cli/html_report/test_page.py::test_a_browser",
-    "tests/cli/html_report/test_page.py::test_a_phone",
+    "tests/cli/html_report/test_page.py::test_browser",
     "tests/pipelines/test_files.py::test_actionlint",
     "tests/pipelines/test_gitlab.py",
     "tests/pipelines/test_renovate.py::test_renovates_validator",
@@ -28,7 +27,7 @@ INTEGRATION = (
     "tests/simulator/simulation/test_lab.py",
     "tests/e2e/",
     # These wait for a real etcd to elect leaders and change members.
-    "tests/cli/test_ends.py",
+    "tests/cli/test_reset_wipe.py",
     "tests/cli/test_etcd.py",
     "tests/cli/test_status.py",
     "tests/simulator/machine/test_drain.py",
