@@ -16,7 +16,7 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
 
 from .bring_up import BringUp, BringUpArgs
-from .changes.analysis import Edits
+from .changes.change import StackChange
 from .cluster_args import ClusterArgs
 from .health import when_healthy
 from .images import BootImages, BootImagesArgs
@@ -32,14 +32,15 @@ from .providers import talos_provider
 from .recovery import Recovery
 from .registry import current_program
 from .resources.node import Machines
+from .rollout.dependencies import MachineOrder
 from .rollout.hooks import Rollout
 from .rollout.migration_order import Takeover
-from .rollout.unhealthy_first import SickFirst
 from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation, is_rotation_due
 from .state.cert_renewal import Renewal
 from .state.deployed import Record
 from .state.endpoint_migration import Ways
+from .state.previous import PreviousState
 
 
 class NodeInfo(TypedDict):
@@ -102,8 +103,10 @@ class Cluster(pulumi.ComponentResource):
 
     def _register(self, name: str, plan: Plan, network: Ground | None, opts: pulumi.ResourceOptions | None) -> None:
         """Register the components whose state migrations read the state."""
-        self._renewal, self._ways = Renewal(), Ways(plan.topology)
-        migrations = pulumi.ResourceOptions(state_migrations=[self._renewal.migrate, self._ways.migrate])
+        self._previous, self._renewal, self._ways = PreviousState(), Renewal(), Ways(plan.topology)
+        migrations = pulumi.ResourceOptions(
+            state_migrations=[self._previous.read_during(self._renewal.migrate), self._ways.migrate]
+        )
         super().__init__("talos-stacks:index:Cluster", name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
         self._plan, self._ground = plan, network
@@ -137,7 +140,7 @@ class Cluster(pulumi.ComponentResource):
 
         After a rename, this component has no state. The applied configurations do, and they depend on the secrets.
         """
-        return None if self._renewal.has_secrets or self._record.nodes else self._plan.secrets_source
+        return None if self._previous.has_secrets or self._record.nodes else self._plan.secrets_source
 
     async def _create_children(self) -> None:
         """Compare with the record; make what all nodes share, add the nodes, bring them up; register the outputs.
@@ -149,8 +152,8 @@ class Cluster(pulumi.ComponentResource):
         if self._renewal.done:
             pulumi.log.info("a client certificate in the state ends in less than a third of its time: it is made anew")
         accept(
-            Edits(self._record, self._plan, self._module.WORDS, self._plan.secrets_source),
-            too_small(self._module, self._plan.topology, self._renewal.state),
+            StackChange(self._record, self._plan, self._module.WORDS, self._plan.secrets_source),
+            too_small(self._module, self._plan.topology, self._previous.resources),
         )
         source = self._secrets_to_import
         if source and not self._record.lives and (faults := not_importable(source)):
@@ -166,7 +169,6 @@ class Cluster(pulumi.ComponentResource):
             machines[node.name] = self._machine(node)
             configurations[node.name] = self._machine_config(node)
             await _pause()
-        self._sick_first.machines_are(machines)
         made = [resource for machine in machines.values() for resource in machine.resources]
         self._adoption.end(made)
         self._reboots.sum_up(made)
@@ -232,12 +234,16 @@ class Cluster(pulumi.ComponentResource):
         self._rollout = Rollout(topology, self._ids, self._secrets.credentials, self._leaving, self._record)
         self._reboots = Reboots(topology, self._module.WORDS.reboots)
         self._machine_gates = first_asked(self._reboots.hook, self._rollout.machine_gates)
-        self._sick_first = SickFirst(self._rollout, self._record.nodes if self._module.WORDS.reboots else ())
+        self._machine_order = MachineOrder(
+            topology, self._rollout, self._record.nodes if self._module.WORDS.reboots else ()
+        )
         self._images = BootImages("boot-images", BootImagesArgs(plan.schematics.values()), with_talos)
-        self._adoption = Adoption(self._renewal.state)
+        self._adoption = Adoption(self._previous.resources)
         self._platform = self._module.Platform(
             topology.platform.kind,
-            PlatformArgs(topology, self._ids, self._images.registered, plan.config, self._renewal.state, self._ground),
+            PlatformArgs(
+                topology, self._ids, self._images.registered, plan.config, self._previous.resources, self._ground
+            ),
             child,
         )
 
@@ -266,7 +272,9 @@ class Cluster(pulumi.ComponentResource):
             (self._talos, self._own),
             self._takeover.leaving(node) if self._takeover else (),
         )
-        options = pulumi.ResourceOptions(parent=self._platform, depends_on=self._sick_first.before(node))
+        options = pulumi.ResourceOptions(
+            parent=self._platform, depends_on=self._machine_order.machine_dependencies(node)
+        )
         return self._module.Node(node.name, args, options).provisioned
 
     def _machine_config(self, node: Node) -> MachineConfig:

@@ -20,7 +20,8 @@ from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 
-from .changes.analysis import Edits
+from .changes.analysis import Severity, analyze
+from .changes.change import StackChange
 from .changes.firewall_lockout import locked_out
 from .nodes import PLATFORMS
 from .nodes.base import HasProvider
@@ -136,16 +137,16 @@ def _platform_requirements(
     return dict.fromkeys(KINDS[kind].secrets, needed_by), module.environment(topology)
 
 
-def accept(edits: Edits, beside: Iterable[Finding]) -> None:
+def accept(edits: StackChange, beside: Iterable[Finding]) -> None:
     """Raise one ``pulumi.RunError`` with all changes that the running cluster cannot make, or log warnings and notes.
 
     ``beside`` holds the platform's errors.
     """
-    if faults := [*edits.refused, *beside]:
-        raise refuse(map(str, faults))
-    for warning in edits.warnings:
-        pulumi.log.warn(str(warning))
-    for note in edits.notes:
+    if faults := [*analyze(edits, Severity.ERROR), *map(str, beside)]:
+        raise refuse(faults)
+    for warning in analyze(edits, Severity.WARNING):
+        pulumi.log.warn(warning)
+    for note in analyze(edits, Severity.NOTE):
         pulumi.log.info(note)
 
 

@@ -1,4 +1,4 @@
-"""The secrets of a cluster after a rotation: docs/adr/0041."""
+"""Rotate a cluster's CAs and bootstrap token. See docs/adr/0041."""
 
 import base64
 from dataclasses import asdict, replace
@@ -19,15 +19,15 @@ from .resources.node import PACKAGE
 from .state.deployed import Record
 
 Pair = dict[str, str]
-"""``crt`` and ``key`` in PEM form; nothing where that of the machine secrets serves."""
+"""``crt`` and ``key`` in PEM format. A client pair is empty while the original client certificate is still valid."""
 
 
 class SecretsRotation(pulumi.ComponentResource):
-    """Owns what was rotated of a cluster's secrets, protected from destroy, and brings it to all machines.
+    """Generates new CAs and bootstrap tokens, and rolls them out to all nodes.
 
-    It has what ``MachineSecrets`` has, with the newest CAs and bootstrap token, and known only when every machine has
-    them: so whatever asks a machine comes after the rotation. What it makes is on record before the first machine is
-    asked.
+    It has the outputs of ``MachineSecrets``, with the newest secrets. They resolve only once every node has those, so
+    everything that contacts a node runs after the rotation. New secrets are saved in the state, and protected from
+    deletion, before the first node gets them.
     """
 
     bundle: pulumi.Output[Bundle]
@@ -35,115 +35,111 @@ class SecretsRotation(pulumi.ComponentResource):
     credentials: pulumi.Output[Credentials]
 
     def __init__(
-        self, topology: Topology, secrets: MachineSecrets, record: Record, opts: pulumi.ResourceOptions
+        self, topology: Topology, secrets: MachineSecrets, state: Record, opts: pulumi.ResourceOptions
     ) -> None:
-        """Make what is new, then bring it to the machines; where nothing is, neither does anything.
-
-        ``secrets`` are the first ones; ``record`` says which machines have them, or what came after them.
-        """
+        """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones."""
         super().__init__("talos-stacks:index:SecretsRotation", "secrets-rotation", None, opts)
-        # A provider of its own: that of all else is configured with what comes out of this.
-        keeper = pulumi.ProviderResource(PACKAGE, "rotation", {}, pulumi.ResourceOptions(parent=self))
-        child = pulumi.ResourceOptions(parent=self, provider=keeper)
+        # This needs its own provider, because the cluster's provider is configured with the rotated credentials.
+        provider = pulumi.ProviderResource(PACKAGE, "rotation", {}, pulumi.ResourceOptions(parent=self))
+        child = pulumi.ResourceOptions(parent=self, provider=provider)
         counts = {kind: getattr(topology.secrets.rotations, kind) for kind in KINDS}
-        made = RotatedSecrets("rotated-secrets", counts, secrets, child)
-        all_of = {"tokens": made.tokens} | {f"{kind}Pairs": getattr(made, f"{kind}Pairs") for kind in AUTHORITIES}
-        rotation = Rotation("rotation", {**counts, **all_of, **_machines(topology, record)}, child)
+        rotated = RotatedSecrets("rotated-secrets", counts, secrets, child)
+        history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in AUTHORITIES}
+        rotation = Rotation("rotation", {**counts, **history, **_node_inputs(topology, state)}, child)
 
-        known = pulumi.Output.all(**all_of, talos=made.talosClient, kubernetes=made.kubernetesClient, by=rotation.urn)
-        both = pulumi.Output.all(known, secrets.credentials)
-        self.bundle = pulumi.Output.secret(secrets.bundle.apply(lambda first: known.apply(partial(_bundle, first))))
-        self.credentials = pulumi.Output.secret(both.apply(lambda found: _credentials(found[0], found[1])))
+        # The URN of the Rotation delays these values until the rollout is done.
+        self._rotated = values = pulumi.Output.all(
+            **history, talos=rotated.talosClient, kubernetes=rotated.kubernetesClient, after=rotation.urn
+        )
+        bundle = secrets.bundle.apply(lambda original: values.apply(partial(_newest_bundle, original)))
+        credentials = pulumi.Output.all(values, secrets.credentials).apply(lambda args: _newest_credentials(*args))
+        self.bundle, self.credentials = pulumi.Output.secret(bundle), pulumi.Output.secret(credentials)
         self.client_configuration = {
-            "ca_certificate": pulumi.Output.unsecret(self.credentials.apply(lambda own: _base64(own.ca))),
-            "client_certificate": pulumi.Output.unsecret(self.credentials.apply(lambda own: _base64(own.crt))),
-            "client_key": self.credentials.apply(lambda own: _base64(own.key)),
+            "ca_certificate": pulumi.Output.unsecret(self.credentials.apply(lambda admin: _base64(admin.ca))),
+            "client_certificate": pulumi.Output.unsecret(self.credentials.apply(lambda admin: _base64(admin.crt))),
+            "client_key": self.credentials.apply(lambda admin: _base64(admin.key)),
         }
-        self._known = known
         self.register_outputs({})
 
-    def kubeconfig(self, first: pulumi.Output[str]) -> pulumi.Output[str]:
-        """Return the administrator's kubeconfig, which is made once, with a certificate of the newest CA."""
-        both = pulumi.Output.all(self._known, first)
-        return pulumi.Output.secret(both.apply(lambda found: _kubeconfig(*found)))
+    def kubeconfig(self, original: pulumi.Output[str]) -> pulumi.Output[str]:
+        """Return the admin kubeconfig with a certificate from the newest CA. The original is fetched only once."""
+        return pulumi.Output.secret(
+            pulumi.Output.all(self._rotated, original).apply(lambda args: _newest_kubeconfig(*args))
+        )
 
 
 class RotatedSecrets(pulumi.CustomResource):
-    """Every CA and bootstrap token that the cluster had and has: a resource of this project's own provider.
+    """All past and current CAs and bootstrap tokens of the cluster, and client certificates from the newest CAs."""
 
-    It has clients of the newest CAs too.
-    """
-
-    talosPairs: pulumi.Output[list[Pair]]  # noqa: N815 - the names of its properties
+    talosPairs: pulumi.Output[list[Pair]]  # noqa: N815 - these are the provider's property names
     kubernetesPairs: pulumi.Output[list[Pair]]  # noqa: N815
     talosClient: pulumi.Output[Pair]  # noqa: N815
     kubernetesClient: pulumi.Output[Pair]  # noqa: N815
     tokens: pulumi.Output[list[str] | None]
-    """None where it was made before tokens could be rotated."""
+    """None if the resource predates token rotation."""
 
     def __init__(
         self, name: str, counts: dict[str, int], secrets: MachineSecrets, opts: pulumi.ResourceOptions
     ) -> None:
-        """Begin with those of the machine secrets."""
-        outputs = ["tokens", *(f"{kind}{part}" for kind in AUTHORITIES for part in ("Pairs", "Client"))]
-        first = {
+        """``counts`` are the counters of ``secrets.rotations``. Each history starts with the value in ``secrets``."""
+        outputs = ["tokens", *(f"{ca}{part}" for ca in AUTHORITIES for part in ("Pairs", "Client"))]
+        originals = {
             "talosFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.os)),
             "kubernetesFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.k8s)),
             "tokenFirst": secrets.bundle.apply(lambda bundle: bundle.bootstrap_token),
         }
         options = pulumi.ResourceOptions(protect=True, additional_secret_outputs=outputs)
-        properties = {**counts, **first, **dict.fromkeys(outputs)}
+        properties = {**counts, **originals, **dict.fromkeys(outputs)}
         super().__init__(
             f"{PACKAGE}:index:RotatedSecrets", name, properties, pulumi.ResourceOptions.merge(opts, options)
         )
 
 
 class Rotation(pulumi.CustomResource):
-    """That all machines have them: a resource of this project's own provider."""
+    """The rollout of the newest secrets to all nodes."""
 
     def __init__(self, name: str, properties: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
-        """Take how often which was rotated, all of them, and the machines."""
+        """``properties`` has the rotation counters, all CAs and tokens, and the nodes."""
         super().__init__(f"{PACKAGE}:index:Rotation", name, properties, opts)
 
 
-def is_rotation_due(topology: Topology, record: Record) -> bool:
-    """Tell whether the stack file asks for a rotation that has not reached all nodes."""
-    wanted = topology.secrets.rotations
-    return any(getattr(wanted, kind) != record.rotated.get(kind, 0) for kind in KINDS)
+def is_rotation_due(topology: Topology, state: Record) -> bool:
+    """Return whether the stack file asks for a rotation that has not reached all nodes."""
+    return any(getattr(topology.secrets.rotations, kind) != state.rotated.get(kind, 0) for kind in KINDS)
 
 
-def _machines(topology: Topology, record: Record) -> dict[str, Any]:
-    """Return those that have a configuration, as it is on record: a new one gets the newest secrets with its first."""
-    staying = {node.name for node in topology.nodes}
-    found: dict[str, Any] = {"controlPlanes": [], "workers": [], "timeout": topology.rollout.timeout}
-    for name, node in sorted(record.nodes.items()):
-        entry = {"node": name, "address": node.address, "leaves": name not in staying}
-        found["controlPlanes" if node.is_controlplane else "workers"].append(entry)
-    return found
+def _node_inputs(topology: Topology, state: Record) -> dict[str, Any]:
+    """List only the nodes in the state. A new node gets the newest secrets with its first config."""
+    remaining = {node.name for node in topology.nodes}
+    inputs: dict[str, Any] = {"controlPlanes": [], "workers": [], "timeout": topology.rollout.timeout}
+    for name, node in sorted(state.nodes.items()):
+        entry = {"node": name, "address": node.address, "leaves": name not in remaining}
+        inputs["controlPlanes" if node.is_controlplane else "workers"].append(entry)
+    return inputs
 
 
-def _bundle(first: Bundle, known: dict[str, Any]) -> Bundle:
+def _newest_bundle(original: Bundle, rotated: dict[str, Any]) -> Bundle:
     return replace(
-        first,
-        bootstrap_token=(known["tokens"] or [first.bootstrap_token])[-1],
-        k8s=KeyPair(**known["kubernetesPairs"][-1]),
-        os=KeyPair(**known["talosPairs"][-1]),
+        original,
+        bootstrap_token=(rotated["tokens"] or [original.bootstrap_token])[-1],
+        k8s=KeyPair(**rotated["kubernetesPairs"][-1]),
+        os=KeyPair(**rotated["talosPairs"][-1]),
     )
 
 
-def _credentials(known: dict[str, Any], first: Credentials) -> Credentials:
-    client = known["talos"]
+def _newest_credentials(rotated: dict[str, Any], original: Credentials) -> Credentials:
+    client = rotated["talos"]
     if not client:
-        return first
-    return Credentials(*(pem.encode() for pem in (known["talosPairs"][-1]["crt"], client["crt"], client["key"])))
+        return original
+    return Credentials(*(pem.encode() for pem in (rotated["talosPairs"][-1]["crt"], client["crt"], client["key"])))
 
 
-def _kubeconfig(known: dict[str, Any], first: str) -> str:
-    client = known["kubernetes"]
+def _newest_kubeconfig(rotated: dict[str, Any], original: str) -> str:
+    client = rotated["kubernetes"]
     if not client:
-        return first
-    authority = known["kubernetesPairs"][-1]["crt"]
-    return Identity(*(pem.encode() for pem in (authority, client["crt"], client["key"]))).put_into(first)
+        return original
+    ca = rotated["kubernetesPairs"][-1]["crt"]
+    return Identity(*(pem.encode() for pem in (ca, client["crt"], client["key"]))).put_into(original)
 
 
 def _base64(pem: bytes) -> str:

@@ -1,66 +1,56 @@
-"""What the stack file says of the creation of a cluster. It was done once: for one that lives, an edit does nothing."""
+"""Rules for settings that apply only when a cluster is created. Changing them later has no effect."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from talos_stacks.findings import Finding
-from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.topology import Topology
 
-from ..state.deployed import Record
+from .change import StackChange
 
 
-@dataclass(frozen=True)
-class Creation:
-    """The stack file of now against a cluster that lives; ``imported`` is what it names for the secrets."""
+def check_architecture(change: StackChange) -> Iterator[Finding]:
+    """Warn that a different architecture changes no node."""
+    old, new = change.state.architecture, change.topology.architecture
+    if old not in ("", new):
+        message = f"is not the architecture that the nodes were installed for ({old}), and has no effect on them"
+        yield Finding.at(("architecture",), new, message, f"restore {old}")
 
-    record: Record
-    topology: Topology
-    imported: SecretsSource | None
 
-    @property
-    def warnings(self) -> list[Finding]:
-        """What will not happen."""
-        return [*self._architecture(), *self._other_secrets(), *self._bootstrap_node(), *self._recovery()]
+def check_imported_secrets(change: StackChange) -> Iterator[Finding]:
+    """Warn that the secrets of another cluster are not imported."""
+    if change.state.rotations:  # The file still has the CAs from before the rotation.
+        return
+    imported = change.secrets_source.authorities if change.secrets_source else frozenset()
+    deployed = change.state.ca_certificates
+    if deployed and not imported <= deployed:
+        yield Finding.at(
+            ("secrets", "importFrom"),
+            change.topology.secrets.import_from,
+            "has different CAs than this cluster, which keeps its own secrets: nothing is imported",
+            "remove the key, or set it to the secrets that this cluster was created with",
+        )
 
-    @property
-    def notes(self) -> list[str]:
-        """The same, where it may well be known."""
-        if self.topology.secrets.import_from or not self.record.import_from:
-            return []
-        return ["this cluster keeps the machine secrets that it has; none are generated"]
 
-    def _architecture(self) -> Iterator[Finding]:
-        then, now = self.record.architecture, self.topology.architecture
-        if then not in ("", now):
-            message = f"is not what the machines of this cluster were installed for ({then}), and changes none of them"
-            yield Finding.at(("architecture",), now, message, f"put {then} back")
+def check_bootstrap_node(change: StackChange) -> Iterator[Finding]:
+    """Warn that a different bootstrap node bootstraps nothing."""
+    address, name = change.state.bootstrap_address, change.topology.bootstrap_node
+    if name is None or not address:
+        return
+    deployed = change.state.nodes.get(name)
+    if address != (deployed.address if deployed else str(change.topology.bootstrap.address)):
+        message = f"applies only to a new cluster, and etcd was already bootstrapped on {address}: it has no effect"
+        yield Finding.at(("bootstrapNode",), name, message, "remove the key")
 
-    def _other_secrets(self) -> Iterator[Finding]:
-        if self.record.rotations:  # the file has the CAs of before
-            return
-        given, own = self.imported.authorities if self.imported else frozenset(), self.record.authorities
-        if own and not given <= own:
-            message = "has other CAs than this cluster, which keeps its own secrets: nothing is imported"
-            yield Finding.at(
-                ("secrets", "importFrom"),
-                self.topology.secrets.import_from,
-                message,
-                "take it out, or name what this cluster was made with",
-            )
 
-    def _bootstrap_node(self) -> Iterator[Finding]:
-        began, given = self.record.bootstrapped, self.topology.bootstrap_node
-        if given is None or not began:
-            return
-        known = self.record.nodes.get(given)
-        if began != (known.address if known else str(self.topology.bootstrap.address)):
-            message = f"is for a new cluster, and the etcd of this one was started at {began}: nothing is started"
-            yield Finding.at(("bootstrapNode",), given, message, "take it out")
+def check_recover_from(change: StackChange) -> Iterator[Finding]:
+    """Warn that a snapshot is not restored into a running cluster."""
+    bootstrap = change.topology.bootstrap_given
+    if bootstrap and bootstrap.recover_from != change.state.recover_from:
+        message = "applies only to a new cluster, and this one is already bootstrapped: nothing is restored"
+        hint = "remove the key; if etcd has permanently lost quorum, use `talos-stacks etcd restore`"
+        yield Finding.at(("bootstrap", "recoverFrom"), bootstrap.recover_from, message, hint)
 
-    def _recovery(self) -> Iterator[Finding]:
-        given = self.topology.bootstrap_given
-        if given and given.recover_from != self.record.recover_from:
-            message = "is for a new cluster, and this one lives: nothing is restored"
-            cure = "take it out; `talos-stacks etcd restore` is for a cluster whose etcd has lost its majority for good"
-            yield Finding.at(("bootstrap", "recoverFrom"), given.recover_from, message, cure)
+
+def describe_kept_secrets(change: StackChange) -> Iterator[str]:
+    """Note that removing ``secrets.importFrom`` generates no new secrets."""
+    if change.state.import_from and not change.topology.secrets.import_from:
+        yield "this cluster keeps its current machine secrets; no new ones are generated"

@@ -1,48 +1,37 @@
-"""Disks of machines that run, and keys that no longer open them: refused at preview."""
+"""The rule that rejects disk encryption settings that would lock a node out of its disks."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
-from talos_stacks.machineconfig.immutable_fields import ReadOnce, changed_bootstrap_fields
+from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.topology import Node
 
-from ..state.deployed import Applied, Record
+from ..state.deployed import AppliedConfig
+from .change import StackChange
 
-_ENCRYPTED = "luks2"
-"""What every configuration with an encrypted volume says."""
+_LUKS = "luks2"
+"""Every config with an encrypted volume contains this word."""
 _MANUAL = "docs/operations.md, Encrypted disks"
 
 
-@dataclass(frozen=True)
-class DiskEncryption:
-    """What the stack file makes of each machine against what was applied to it."""
+def check_disk_keys(change: StackChange) -> Iterator[Finding]:
+    """Talos encrypts a partition when it creates it, and does not mount one that does not match the config."""
+    if change.topology.rollout.apply_mode == "staged":  # The user wipes the volume before the reboot.
+        return
+    for old, node in change.existing_nodes:
+        if paths := _lockout_paths(change, old, node):
+            yield Finding.at(
+                (*change.topology.place_of(node), "diskEncryption"),
+                NOTHING,
+                f"does not match how the disks of {node.name} were created ({', '.join(paths)}): the node could not"
+                " open them after its next boot",
+                "restore the previous settings, or keep one of the old keys for one update; to recreate the disks,"
+                f" retire the node and add it again ({_MANUAL})",
+            )
 
-    record: Record
-    plan: Plan
 
-    @property
-    def refused(self) -> Iterator[Finding]:
-        """Talos encrypts a partition when it makes it; one that is there in another form it does not mount."""
-        if self.plan.topology.rollout.apply_mode == "staged":  # whoever stages it wipes the volume before the reboot
-            return
-        for node in self.plan.topology.nodes:
-            old = self.record.nodes.get(node.name)
-            if old and (places := [field.path for field in self._changes(old, node) if field.locks_out]):
-                yield Finding.at(
-                    (*self.plan.topology.place_of(node), "diskEncryption"),
-                    NOTHING,
-                    f"is not as the disks of {node.name} were made ({', '.join(places)}): after its next boot it could"
-                    " not open them",
-                    "put back what it was, or keep one of the old keys for a run; to have them made anew, retire the"
-                    f" node and add it again ({_MANUAL})",
-                )
-
-    def _changes(self, old: Applied, node: Node) -> tuple[ReadOnce, ...]:
-        patches = self.plan.patches[node.name]
-        if _ENCRYPTED not in old.text and not any(_ENCRYPTED in patch.text for patch in patches):
-            return ()
-        final = made(self.plan.topology, node, patches)
-        return changed_bootstrap_fields(old.text, final.text) if isinstance(final, Final) else ()
+def _lockout_paths(change: StackChange, old: AppliedConfig, node: Node) -> list[str]:
+    if _LUKS not in old.text and not any(_LUKS in patch.text for patch in change.plan.patches[node.name]):
+        return []
+    new = change.render(node)
+    return [field.path for field in changed_bootstrap_fields(old.text, new.text) if field.locks_out] if new else []

@@ -1,107 +1,96 @@
-"""What an edit of the stack file makes of the Kubernetes that the machines run: refused, or said, at preview."""
+"""Rules for a change of the Kubernetes version."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, arguments, tag
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.kubernetes_removals import removed_in
-from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
 from talos_stacks.topology import Node
-from talos_stacks.versions import read_version
+from talos_stacks.versions import Version, read_version
 
-from ..state.deployed import Record, kubernetes_images
-from .talos_upgrade import few, few_of, listed
+from ..state.deployed import kubernetes_images
+from .change import StackChange
+from .messages import node_list
 
-_PLACE = ("versions", "kubernetes")
+_PATH = ("versions", "kubernetes")
 
 
-@dataclass(frozen=True)
-class KubernetesUpgrade:
-    """The stack file of now against the images of Kubernetes on record of a living cluster."""
+def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
+    """Reject skipping a minor version, or going back to an earlier one."""
+    desired = change.topology.versions.kubernetes
+    for version, nodes in _nodes_by_other_version(change).items():
+        running = read_version(version)
+        if running is None or running.contract == desired.contract:
+            continue
+        if running.major == desired.major and desired.minor == running.minor + 1:
+            continue
+        affected = [node for node in nodes if _gets_desired_version(change, node)]
+        if not affected:
+            continue
+        if desired < running:
+            problem = "is a minor version or more below"
+            hint = f"stay on {running.contract} or newer; the data in etcd cannot be downgraded"
+        else:
+            problem = "is more than one minor version above"
+            hint = "upgrade one minor version at a time, and run `up` after each"
+        yield Finding.at(_PATH, str(desired), f"{problem} {version}, which runs on {node_list(affected)}", hint)
 
-    record: Record
-    plan: Plan
 
-    @property
-    def refused(self) -> list[Finding]:
-        """Steps that Kubernetes does not take."""
-        return [*self._steps(), *self._removed()]
+def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
+    """Reject flags and feature gates that the new version has removed.
 
-    @property
-    def notes(self) -> list[str]:
-        """What happens to which machines, in order. Other images than those of the version are not spoken of."""
-        nodes = self._other()
-        if not nodes:
-            return []
-        changing = {node.name for found in nodes.values() for node in found}
-        planes = [node.name for node in self.plan.topology.controlplanes if node.name in changing]
-        before = listed(sorted(nodes))
-        parts = listed([component.name for component in CONTROL_PLANE])
-        told = f"{len(changing)} kubelet{'' if len(changing) == 1 else 's'}, one at a time; nothing reboots"
-        if planes:  # not so where somebody has changed workers alone
-            one = "one component after the other and one control plane at a time"
-            told = f"{parts} on {few_of(planes)}, {one}; then {told}"
-        return [f"Kubernetes {before} to {self._wanted}: {told}"]
+    The applied configs count, not the new ones, because Kubernetes is upgraded before the new configs are applied.
+    """
+    desired = change.topology.versions.kubernetes
+    affected: dict[tuple[str, str, str], list[Node]] = defaultdict(list)
+    for old, node in change.existing_nodes:
+        if all(version.contract == desired.contract for version in _running_versions(change, node).values()):
+            continue
+        for argument in arguments(old.text):
+            if removal := removed_in(argument.component, argument.kind, argument.name, desired.contract):
+                description = f"the {argument.kind} {argument.name} of {argument.component}"
+                affected[description, argument.place, str(removal)].append(node)
+    for (description, path, version), nodes in affected.items():
+        yield Finding.at(
+            _PATH,
+            str(desired),
+            f"does not start with {description}, which was removed in {version} but is set on {node_list(nodes)}"
+            f" ({path})",
+            "remove it, and run `up` with the current Kubernetes version first",
+        )
 
-    @property
-    def _wanted(self) -> str:
-        return str(self.plan.topology.versions.kubernetes)
 
-    def _other(self) -> Mapping[str, list[Node]]:
-        """The nodes by each version of a component of theirs that is another one than the stack file's."""
-        found: dict[str, list[Node]] = defaultdict(list)
-        for node in self.plan.topology.nodes:
-            for version in dict.fromkeys(map(tag, self.record.runs(node.name).values())):
-                if read_version(version) and version != self._wanted:
-                    found[version].append(node)
-        return found
+def describe_upgrade(change: StackChange) -> Iterator[str]:
+    """Describe the steps of the upgrade. Image changes that keep the version are not mentioned."""
+    by_version = _nodes_by_other_version(change)
+    if not by_version:
+        return
+    names = {node.name for nodes in by_version.values() for node in nodes}
+    steps = f"{plural(len(names), 'kubelet')}, one at a time; no node reboots"
+    if control_planes := [node for node in change.topology.controlplanes if node.name in names]:
+        components = join_names(component.name for component in CONTROL_PLANE)
+        order = "one component and one control plane at a time"
+        steps = f"{components} on {node_list(control_planes)}, {order}; then {steps}"
+    yield f"Kubernetes {join_names(sorted(by_version))} to {change.topology.versions.kubernetes}: {steps}"
 
-    def _steps(self) -> Iterator[Finding]:
-        """It goes up one minor version at a time, and never down one."""
-        wanted = self.plan.topology.versions.kubernetes
-        for version, nodes in self._other().items():
-            running = read_version(version)
-            if running is None or running.contract == wanted.contract:
-                continue
-            if running.major == wanted.major and wanted.minor == running.minor + 1:
-                continue
-            stay = [node for node in nodes if self._given(node)]
-            if not stay:
-                continue
-            down = wanted < running
-            yield Finding.at(
-                _PLACE,
-                self._wanted,
-                f"is {'a minor version or more below' if down else 'more than one minor version above'} {version},"
-                f" which {few(stay)} run",
-                f"stay at {running.contract} or newer; what etcd holds cannot be taken back"
-                if down
-                else "go up one minor version, run `up`, then the next",
-            )
 
-    def _given(self, node: Node) -> bool:
-        """Whether the version comes to a node: a patch may give it other images."""
-        final = made(self.plan.topology, node, self.plan.patches[node.name])
-        tags = map(tag, kubernetes_images(final.text).values()) if isinstance(final, Final) else ()
-        return self._wanted in tags
+def _running_versions(change: StackChange, node: Node) -> dict[str, Version]:
+    """Return the versions of the node's Kubernetes components, by image tag. Other tags are ignored."""
+    tags = map(tag, change.state.kubernetes_images_of(node.name).values())
+    return {text: version for text in tags if (version := read_version(text))}
 
-    def _removed(self) -> Iterator[Finding]:
-        """What runs has its arguments until the new configuration comes, which is after the new version."""
-        wanted = self.plan.topology.versions.kubernetes
-        nodes: dict[tuple[str, str, str], list[Node]] = defaultdict(list)
-        for node in self.plan.topology.nodes:
-            running = [
-                version for version in map(read_version, map(tag, self.record.runs(node.name).values())) if version
-            ]
-            if all(version.contract == wanted.contract for version in running):
-                continue
-            for argument in arguments(self.record.nodes[node.name].text):
-                if gone := removed_in(argument.component, argument.kind, argument.name, wanted.contract):
-                    what = f"the {argument.kind} {argument.name} of {argument.component}"
-                    nodes[what, argument.place, str(gone)].append(node)
-        for (what, place, since), found in nodes.items():
-            message = f"does not start with {what}, which is gone since {since}, and {few(found)} have it ({place})"
-            yield Finding.at(_PLACE, self._wanted, message, "take it out and run `up` with the version of before first")
+
+def _nodes_by_other_version(change: StackChange) -> Mapping[str, list[Node]]:
+    """Group the nodes by each component version that differs from the stack file's."""
+    nodes: dict[str, list[Node]] = defaultdict(list)
+    for node in change.topology.nodes:
+        for version in _running_versions(change, node):
+            if version != str(change.topology.versions.kubernetes):
+                nodes[version].append(node)
+    return nodes
+
+
+def _gets_desired_version(change: StackChange, node: Node) -> bool:
+    """Return False if patches give the node other images."""
+    return str(change.topology.versions.kubernetes) in map(tag, kubernetes_images(change.render_text(node)).values())

@@ -1,107 +1,95 @@
-"""What the stack file makes of a kubeadm cluster that is being taken over: refused, or said, at preview."""
+"""Rules for a kubeadm migration, during which kubeadm and Talos nodes form one cluster."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from talos_stacks.clients.talos.kubernetes_images import tag
-from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig import Plan
-from talos_stacks.topology import Move, Node
+from talos_stacks.findings import NOTHING, Finding, join_names
 
-from ..state.deployed import Record
-from .talos_upgrade import few
+from .change import StackChange
+from .messages import node_list
 
-_GOING_BACK = "docs/kubeadm.md, Going back"
+_MANUAL = "docs/kubeadm.md, Going back"
 
 
-@dataclass(frozen=True)
-class Moving:
-    """The stack file of now against what has moved; nothing to say where there was no kubeadm cluster."""
+def check_section_removed(change: StackChange) -> Iterator[Finding]:
+    """Reject removing the ``kubeadm`` section too early, which would make its control planes unknown etcd members."""
+    remaining = sorted(change.state.kubeadm_control_planes - change.state.departures)
+    if remaining and not change.topology.move:
+        members = "is still a voting etcd member" if len(remaining) == 1 else "are still voting etcd members"
+        message = f"is missing, but {join_names(remaining)} {members}"
+        yield Finding.at(("kubeadm",), NOTHING, message, "restore the section until its last control plane is removed")
 
-    record: Record
-    plan: Plan
 
-    @property
-    def refused(self) -> list[Finding]:
-        """What cannot be done while machines of both kinds are one cluster."""
-        move = self.plan.topology.move
-        return [*self._back(move), *self._upgrades(move), *self._vip(move)] if move else [*self._too_early()]
+def check_up_to(change: StackChange) -> Iterator[Finding]:
+    """Reject moving ``kubeadm.upTo`` back past a node that has joined."""
+    migration, joined = change.topology.move, change.state.joined
+    if migration and (nodes := [node for node in migration.later if node.name in joined]):
+        message = f"comes before {node_list(nodes)}, which {'has' if len(nodes) == 1 else 'have'} already joined"
+        last = [node.name for node in migration.order if node.name in joined][-1]
+        hint = f"set it to {last} or a later node; if you reverted nodes to kubeadm, run `up --refresh`"
+        yield Finding.at(("kubeadm", "upTo"), migration.kubeadm.up_to, message, hint)
 
-    @property
-    def notes(self) -> list[str]:
-        """Who joins and who goes, in the order of the work."""
-        move = self.plan.topology.move
-        return [*self._pairs(move), *self._end(move)] if move else []
 
-    def _too_early(self) -> Iterator[Finding]:
-        """Without the section the old control planes would be strangers in etcd."""
-        if left := sorted(self.record.kubeadm - self.record.departures):
-            message = f"is missing, and {', '.join(left)} of it still {'votes' if len(left) == 1 else 'vote'} in etcd"
-            yield Finding.at(("kubeadm",), NOTHING, message, "put it back until its last control plane has gone")
+def check_versions(change: StackChange) -> Iterator[Finding]:
+    """Reject upgrades: the kubeadm nodes would stay behind, and the next node would join a mixed-version cluster."""
+    migration, state, versions = change.topology.move, change.state, change.topology.versions
+    if not migration or all(node.name in state.departures for node in migration.kubeadm.nodes):
+        return
+    talos = {release.version for release in state.releases.values() if release.version}
+    kubernetes = {tag(image) for name in state.nodes for image in state.kubernetes_images_of(name).values()}
+    for key, desired, running in (("talos", versions.talos, talos), ("kubernetes", versions.kubernetes, kubernetes)):
+        if running and str(desired) not in running:
+            message = f"is not the version on the migrated nodes ({', '.join(sorted(running))})"
+            yield Finding.at(("versions", key), str(desired), message, "restore it until the migration is complete")
 
-    def _back(self, move: Move) -> Iterator[Finding]:
-        """A node that has joined is not taken out by an earlier end of the move."""
-        if moved := [node for node in move.later if node.name in self.record.joined]:
-            message = f"is before {few(moved)}, which {'has' if len(moved) == 1 else 'have'} joined already"
-            last = [node.name for node in move.order if node.name in self.record.joined][-1]
-            cure = f"write {last}, or a later node; after you went back, `up --refresh` sees that"
-            yield Finding.at(("kubeadm", "upTo"), move.kubeadm.up_to, message, cure)
 
-    def _upgrades(self, move: Move) -> Iterator[Finding]:
-        """Machines of kubeadm's would stay behind, and the next that joins would meet two versions."""
-        if not any(node.name not in self.record.departures for node in move.kubeadm.nodes):
-            return
-        versions = self.plan.topology.versions
-        running = {each.version for each in self.record.releases.values() if each.version}
-        tags = {tag(image) for name in self.record.nodes for image in self.record.runs(name).values()}
-        for key, wanted, found in (
-            ("talos", str(versions.talos), running),
-            ("kubernetes", str(versions.kubernetes), tags),
-        ):
-            if found and wanted not in found:
-                message = f"is not what the nodes run that have joined ({', '.join(sorted(found))})"
-                yield Finding.at(("versions", key), wanted, message, "put it back until the move is over")
+def check_vip_handover(change: StackChange) -> Iterator[Finding]:
+    """Require a separate update for the last kubeadm control plane, because the Talos nodes get the VIP in it."""
+    migration, vip = change.topology.move, change.topology.network.vip
+    if not migration or vip is None or any(old.is_controlplane for old in migration.left):
+        return
+    if pending := [node for node in migration.order[:-1] if node.name not in change.state.joined]:
+        message = f"belongs to keepalived while kubeadm control planes run, and {node_list(pending)} must join first"
+        hint = f"set `upTo: {migration.order[-2].name}` under kubeadm, run `up`, then remove that key"
+        yield Finding.at(("network", "vip"), vip, message, hint)
 
-    def _vip(self, move: Move) -> Iterator[Finding]:
-        """The nodes get the address in the run in which the last of kubeadm's goes, so that run is for that alone."""
-        vip = self.plan.topology.network.vip
-        if vip is None or any(old.is_controlplane for old in move.left):
-            return
-        before = [node for node in move.order[:-1] if node.name not in self.record.joined]
-        if before:
-            message = f"is keepalived's while control planes of kubeadm's live, and {few(before)} did not join yet"
-            cure = f"write `upTo: {move.order[-2].name}` under kubeadm, run `up`, then take that out"
-            yield Finding.at(("network", "vip"), vip, message, cure)
 
-    def _pairs(self, move: Move) -> Iterator[str]:
-        going = [(node, old) for node in move.now if (old := move.replaced_by(node))]
-        going = [(node, old) for node, old in going if old.name not in self.record.departures]
-        for node, old in going:
-            if old.address == node.address:
-                yield f"{old.name} ({old.address}) goes, then {node.name} joins at its address"
-            else:
-                yield f"{node.name} joins, then {old.name} ({old.address}) goes"
-        if going and not self.record.nodes:
-            yield (
-                "the first machine moves only after a clean preflight: `talos-stacks kubeadm preflight` says now what"
-                " it will find; what is right all the same is written under kubeadm.waivers"
-            )
-        if going:
-            by_hand = "asks you to switch it off"
-            has_server = any(old.server for _, old in going)
-            then = f"stops its server, or {by_hand} where the stack file names none" if has_server else by_hand
-            yield (
-                f"each machine of kubeadm's that goes is emptied first; then the run {then}, and waits for that at most"
-                f" {self.plan.topology.rollout.timeout} s"
-            )
+def describe_order(change: StackChange) -> Iterator[str]:
+    """Describe which nodes join and which are removed, in the order of the update."""
+    migration = change.topology.move
+    if not migration:
+        return
+    pairs = [(node, old) for node in migration.now if (old := migration.replaced_by(node))]
+    pairs = [(node, old) for node, old in pairs if old.name not in change.state.departures]
+    if not pairs:
+        return
+    for node, old in pairs:
+        if old.address == node.address:
+            yield f"{old.name} ({old.address}) is removed, then {node.name} joins at its address"
+        else:
+            yield f"{node.name} joins, then {old.name} ({old.address}) is removed"
+    if not change.state.nodes:
+        yield (
+            "the first node is migrated only after a clean preflight: run `talos-stacks kubeadm preflight` to see its"
+            " findings now, and list those that you accept under kubeadm.waivers"
+        )
+    shutdown = "asks you to power it off"
+    if any(old.server for _, old in pairs):
+        shutdown = f"stops its server, or {shutdown} if the stack file names no server"
+    yield (
+        f"each kubeadm node is drained before it is removed; the update then {shutdown}, and waits up to"
+        f" {change.topology.rollout.timeout} s for that"
+    )
 
-    def _end(self, move: Move) -> Iterator[str]:
-        """Say with whom the way back goes."""
-        planes = {old.name for old in move.control_planes}
-        left = {old.name for old in move.left}
-        last = [node for node in move.now if self._is_last(node, move)]
-        if last and not planes & left and not planes <= self.record.departures:
-            yield f"until {last[0].replaces} goes you can go back; afterwards not ({_GOING_BACK})"
 
-    def _is_last(self, node: Node, move: Move) -> bool:
-        return node.is_controlplane and node == next(each for each in reversed(move.order) if each.replaces)
+def describe_point_of_no_return(change: StackChange) -> Iterator[str]:
+    """Name the last kubeadm control plane if this update removes it."""
+    migration = change.topology.move
+    if not migration:
+        return
+    last = next((node for node in reversed(migration.order) if node.replaces), None)
+    control_planes = {old.name for old in migration.control_planes}
+    all_are_removed = control_planes.isdisjoint(old.name for old in migration.left)
+    is_pending = not control_planes <= change.state.departures
+    if last and last.is_controlplane and last in migration.now and all_are_removed and is_pending:
+        yield f"you can revert to kubeadm until {last.replaces} is removed, but not afterwards ({_MANUAL})"

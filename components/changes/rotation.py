@@ -1,62 +1,56 @@
-"""What an edit of `secrets.rotations` makes of the secrets that machines have: refused, or said, at preview."""
+"""Rules for a change of the counters in ``secrets.rotations``."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
-from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.findings import NOTHING, Finding, plural
 from talos_stacks.lifecycle.rotation.spec import KINDS
-from talos_stacks.machineconfig import Plan
 
-from ..state.deployed import Record
+from .change import StackChange
 
-_CA = "all accept the new one, then all have it, then the old one goes"
+_CA_STEPS = "all nodes trust the new CA, then switch to it, then drop the old one"
 _STEPS = {
-    "token": "it is made in Kubernetes, then all have it, and their kubelets restart, then the old one is deleted"
+    "talos": _CA_STEPS,
+    "kubernetes": _CA_STEPS,
+    "token": "the new token is created in Kubernetes, all nodes get it and restart their kubelets, then the old one is"
+    " deleted",
 }
-_ENDS = {
-    "talos": "talosconfigs of before are refused then: take the output again, and `talos-stacks access`",
-    "kubernetes": "kubeconfigs of before are refused then: take the output again; pods that read the old CA when they"
-    " started need a restart (docs/operations.md, Rotating a CA)",
-    "token": "no machine joins with the old one any more: configurations that were made elsewhere need the new one",
+_FOLLOW_UP = {
+    "talos": "Old talosconfigs stop working: export the output again, and repeat `talos-stacks access`",
+    "kubernetes": "Old kubeconfigs stop working: export the output again, and restart pods that read the old CA at"
+    " startup (docs/operations.md, Rotating a CA)",
+    "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",
 }
-"""What is left to a person."""
+"""What the user must do after each kind of rotation."""
 
 
-@dataclass(frozen=True)
-class Rotations:
-    """The stack file of now against what was rotated before."""
+def check_counters(change: StackChange) -> Iterator[Finding]:
+    """Reject a counter that decreases, skips a number, or increases while the cluster is only partly created."""
+    state = change.state
+    for kind, secret in KINDS.items():
+        desired, current = _counter(change, kind), state.rotations.get(kind, 0)
+        path = ("secrets", "rotations", kind)
+        if desired < current:
+            message = f"is below the rotation count of the {secret} ({current}), and a rotation cannot be undone"
+            yield Finding.at(
+                path, desired or NOTHING, message, f"set it to {current}, or {current + 1} to rotate again"
+            )
+        elif desired > current and state.nodes and not state.lives:
+            message = "cannot be applied yet: nodes are configured, but the cluster is not bootstrapped"
+            yield Finding.at(path, desired, message, f"set it to {current}, run `up`, then rotate")
+        elif desired > current + 1 and state.lives:
+            message = f"asks for more than one rotation: the {secret} was rotated {plural(current, 'time')}"
+            yield Finding.at(path, desired, message, f"set it to {current + 1}")
 
-    record: Record
-    plan: Plan
 
-    @property
-    def refused(self) -> list[Finding]:
-        """What cannot be rotated so, whether the cluster lives or not."""
-        return [finding for kind in KINDS if (finding := self._refused(kind))]
+def describe_rotations(change: StackChange) -> Iterator[str]:
+    """Describe each pending rotation, including one that an interrupted update started."""
+    for kind, secret in KINDS.items():
+        if _counter(change, kind) > change.state.rotated.get(kind, 0):
+            yield (
+                f"the {secret} is rotated on {plural(len(change.state.nodes), 'node')} before any other change:"
+                f" {_STEPS[kind]}. No node reboots, and the configs in the state are updated. {_FOLLOW_UP[kind]}"
+            )
 
-    @property
-    def notes(self) -> Iterator[str]:
-        """What happens to the machines, also where an earlier run began with it."""
-        for kind in KINDS:
-            if self._wanted(kind) > self.record.rotated.get(kind, 0):
-                yield (
-                    f"the {KINDS[kind]} is rotated on {len(self.record.nodes)} machines, before anything else:"
-                    f" {_STEPS.get(kind, _CA)}. Nothing reboots, and the configurations on record follow. {_ENDS[kind]}"
-                )
 
-    def _wanted(self, kind: str) -> int:
-        return int(getattr(self.plan.topology.secrets.rotations, kind))
-
-    def _refused(self, kind: str) -> Finding | None:
-        wanted, had = self._wanted(kind), self.record.rotations.get(kind, 0)
-        place, authority = ("secrets", "rotations", kind), f"the {KINDS[kind]} of this cluster"
-        if wanted < had:
-            message = f"is less often than {authority} was rotated ({had}), and no rotation is turned back"
-            return Finding.at(place, wanted or NOTHING, message, f"write {had}; {had + 1} rotates it once more")
-        if wanted > had and self.record.nodes and not self.record.lives:
-            message = "cannot be done yet: machines are configured, and their cluster is not up"
-            return Finding.at(place, wanted, message, f"write {had}, run `up`, then rotate")
-        if wanted > had + 1 and self.record.lives:
-            message = f"is more than one rotation: {authority} was rotated {had} times"
-            return Finding.at(place, wanted, message, f"write {had + 1}")
-        return None
+def _counter(change: StackChange, kind: str) -> int:
+    return int(getattr(change.topology.secrets.rotations, kind))

@@ -1,140 +1,139 @@
-"""Encryption at rest that an edit changes for a cluster that lives: refused, or said, at preview."""
+"""Rules for a change of the encryption at rest of Kubernetes Secrets.
 
-from collections.abc import Iterator
+Control planes change one at a time but share one etcd, so each must be able to read what the others write.
+"""
+
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 
 from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
 from talos_stacks.machinery.encryption import IDENTITY, providers
-from talos_stacks.topology import Node
+from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import read_version
 
-from ..state.deployed import Record
-from .talos_upgrade import few
+from .change import StackChange
+from .messages import node_list
 
-_SETTING = ("apiServer", "encryption")
-_ACCEPTED = ("rollout", "acceptUnreadableSecrets")
+_ENCRYPTION = ("apiServer", "encryption")
+_ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
 _MANUAL = "docs/kubeadm.md, Encryption at rest"
 
 
 @dataclass(frozen=True)
-class Change:
-    """What a control plane reads Secrets with, on record and from now on; it writes with the first."""
+class _Providers:
+    """The old and new encryption providers of a control plane. It reads with all of them, and writes with the first."""
 
     node: Node
-    before: tuple[str, ...]
-    after: tuple[str, ...]
+    old: tuple[str, ...]
+    new: tuple[str, ...]
 
     @property
-    def loses(self) -> bool:
-        """Whether it could not read what it writes now."""
-        return self.before[0] not in self.after
+    def drops_write_key(self) -> bool:
+        """Whether the node could no longer read what it writes now."""
+        return self.old[0] not in self.new
 
     @property
-    def is_blind(self) -> bool:
-        """Whether it cannot read now what the others write as soon as they have changed."""
-        return self.after[0] not in self.before
+    def lacks_new_write_key(self) -> bool:
+        """Whether the node cannot yet read what the others write after their change."""
+        return self.new[0] not in self.old
 
     @property
-    def begins(self) -> bool:
-        """Whether it encrypts from now on."""
-        return self.before[0] == IDENTITY != self.after[0]
+    def starts_encrypting(self) -> bool:
+        return self.old[0] == IDENTITY != self.new[0]
 
 
-@dataclass(frozen=True)
-class Encryption:
-    """The control planes of now against those on record: they change one after the other, and share one etcd."""
+def check_secrets_stay_readable(change: StackChange) -> Iterator[Finding]:
+    """Reject a change that makes Secrets unreadable, temporarily or permanently."""
+    topology, control_planes = change.topology, _compare(change)
+    if nodes := [keys.node for keys in control_planes if _upgrade_needs_encryption(change, keys)]:
+        message = f"does not start with the config of {node_list(nodes)}, which has no encryption at rest"
+        hint = f"enable encryption on the current Talos version, then upgrade ({_MANUAL})"
+        yield Finding.at(topology.place_of_talos(nodes[0]), topology.talos_of(nodes[0]), message, hint)
+    elif dropping := [keys for keys in control_planes if keys.drops_write_key]:
+        message = f"would make the current Secrets unreadable on {node_list(keys.node for keys in dropping)}"
+        yield _setting_finding(topology, message, _intermediate_step(topology, dropping[0]))
+    else:
+        yield from _check_enabling(topology, control_planes)
 
-    record: Record
-    plan: Plan
 
-    @property
-    def refused(self) -> Iterator[Finding]:
-        """What makes Secrets unreadable, for a while or for good."""
-        if plain := [each.node for each in self._changes if self._is_stranded(each)]:
-            topology, first = self.plan.topology, plain[0]
-            message = f"does not start with the configuration of {few(plain)}, which has no encryption at rest"
-            cure = f"turn it on with the Talos that runs, then upgrade ({_MANUAL})"
-            yield Finding.at(topology.place_of_talos(first), topology.talos_of(first), message, cure)
-        elif losing := [each for each in self._changes if each.loses]:
-            message = f"{few([each.node for each in losing])} could no longer read the Secrets that they write now"
-            yield self._finding(message, self._between(losing[0]))
-        elif blind := [each for each in self._changes if each.is_blind]:
-            yield from self._turned_on(blind)
+def check_leftover_acceptance(change: StackChange) -> Iterator[Finding]:
+    """Warn that ``rollout.acceptUnreadableSecrets`` is no longer needed."""
+    is_accepted = change.topology.rollout.accept_unreadable_secrets
+    if is_accepted and not any(keys.lacks_new_write_key for keys in _compare(change)):
+        message = "is only for the update that enables encryption at rest"
+        yield Finding.at(_ACCEPT_UNREADABLE, True, message, "remove the key")
 
-    @property
-    def warnings(self) -> Iterator[Finding]:
-        """What was for one run, and what only some Secrets need."""
-        if self.plan.topology.rollout.accept_unreadable_secrets and not any(each.is_blind for each in self._changes):
-            yield Finding.at(_ACCEPTED, True, "is for the run that turns encryption at rest on", "take it out")
-        if gone := {name for each in self._changes for name in each.before[1:] if name not in each.after}:
-            message = f"takes {', '.join(sorted(gone))} away: nobody can read Secrets that were written with it"
-            yield self._finding(message, f"put back what it was, unless all were written anew since ({_MANUAL})")
 
-    @property
-    def notes(self) -> Iterator[str]:
-        """What is left to do after the run."""
-        if any(each.begins for each in self._changes):
-            yield (
-                "Secrets are encrypted at rest from now on, those that are there when they are written anew:"
-                " `talos-stacks kubeadm finish --yes` does that after the run"
-            )
-        elif any(len(each.after) > len(each.before) for each in self._changes):
-            yield "API servers can read encrypted Secrets after this run: then `apiServer.encryption` can be `writes`"
+def check_removed_providers(change: StackChange) -> Iterator[Finding]:
+    """Warn about removing a provider that older Secrets may still need."""
+    if removed := {name for keys in _compare(change) for name in keys.old[1:] if name not in keys.new}:
+        message = f"removes {', '.join(sorted(removed))}: Secrets that were written with it become unreadable"
+        hint = f"restore the previous value, unless all Secrets have been rewritten since ({_MANUAL})"
+        yield _setting_finding(change.topology, message, hint)
 
-    def _turned_on(self, blind: list[Change]) -> Iterator[Finding]:
-        topology = self.plan.topology
-        if len(topology.controlplanes) == 1:
-            return
-        message = (
-            f"encryption at rest is turned on ({', '.join(each.node.name for each in blind)}), and control planes get"
-            " the key one after the other: until all have it, those without cannot read Secrets that are written, nor"
-            " check tokens of services"
+
+def describe_next_step(change: StackChange) -> Iterator[str]:
+    """Describe what the user must do after this update."""
+    control_planes = _compare(change)
+    if any(keys.starts_encrypting for keys in control_planes):
+        yield (
+            "new Secrets are encrypted at rest from now on, and existing ones when they are rewritten: run"
+            " `talos-stacks kubeadm finish --yes` after this update to rewrite them"
         )
-        has_begun = any(each.before[0] == each.after[0] for each in self._changes)
-        if topology.kubeadm:
-            cure = f"write `apiServer: {{ encryption: {topology.versions.plain} }}` until it is gone"
-            yield Finding.at(("kubeadm",), NOTHING, f"{message}; kubeadm's never get it", cure)
-        elif has_begun:  # a run that ended early: the way back would make Secrets unreadable
-            return
-        elif topology.versions.encryption_in_steps:
-            yield self._finding(message, self._between(blind[0]))
-        elif not topology.rollout.accept_unreadable_secrets:
-            cure = (
-                "write `apiServer: { encryption: none }`; or choose a quiet time and set it to true for this run"
-                f" ({_MANUAL})"
-            )
-            yield Finding.at(_ACCEPTED, NOTHING, message, cure)
+    elif any(len(keys.new) > len(keys.old) for keys in control_planes):
+        yield "API servers can read encrypted Secrets after this update: then set `apiServer.encryption` to `writes`"
 
-    def _finding(self, message: str, cure: str) -> Finding:
-        return Finding.at(_SETTING, self.plan.topology.api_server.encryption or NOTHING, message, cure)
 
-    def _between(self, change: Change) -> str:
-        """The step that has to come first, or is to be stayed at."""
-        if not self.plan.topology.versions.encryption_in_steps:
-            return "put the key back"
-        word = "reads" if change.is_blind or change.after[0] == IDENTITY else "writes"
-        return f"write `{word}` and run `up` before anything else ({_MANUAL})"
+def _check_enabling(topology: Topology, control_planes: Sequence[_Providers]) -> Iterator[Finding]:
+    lacking = [keys for keys in control_planes if keys.lacks_new_write_key]
+    if not lacking or len(topology.controlplanes) == 1:
+        return
+    message = (
+        f"encryption at rest is being enabled ({', '.join(keys.node.name for keys in lacking)}), and control planes get"
+        " the key one at a time: until all have it, the others cannot read newly written Secrets or verify service"
+        " account tokens"
+    )
+    if topology.kubeadm:
+        hint = f"set `apiServer: {{ encryption: {topology.versions.plain} }}` until the kubeadm section is removed"
+        yield Finding.at(("kubeadm",), NOTHING, f"{message}; the kubeadm control planes never get the key", hint)
+    elif any(keys.old[0] == keys.new[0] for keys in control_planes):
+        return  # An interrupted update has already enabled it on some. Going back would make Secrets unreadable.
+    elif topology.versions.encryption_in_steps:
+        yield _setting_finding(topology, message, _intermediate_step(topology, lacking[0]))
+    elif not topology.rollout.accept_unreadable_secrets:
+        hint = (
+            "set `apiServer: { encryption: none }`, or choose a quiet time and set this key to true for one update"
+            f" ({_MANUAL})"
+        )
+        yield Finding.at(_ACCEPT_UNREADABLE, NOTHING, message, hint)
 
-    @cached_property
-    def _changes(self) -> list[Change]:
-        """Of all control planes that are there, also where nothing changes."""
-        return list(self._compared())
 
-    def _compared(self) -> Iterator[Change]:
-        for node in self.plan.topology.controlplanes:
-            before = self.record.nodes.get(node.name)
-            final = made(self.plan.topology, node, self.plan.patches[node.name])
-            if before and before.is_controlplane and isinstance(final, Final):
-                yield Change(node, providers(before.configuration), providers(final.configuration))
+def _setting_finding(topology: Topology, message: str, hint: str) -> Finding:
+    return Finding.at(_ENCRYPTION, topology.api_server.encryption or NOTHING, message, hint)
 
-    def _is_stranded(self, change: Change) -> bool:
-        """Whether Talos is upgraded to one that takes no configuration without encryption, which the older one has."""
-        running = self.record.releases.get(change.node.name)
-        version = read_version(running.version) if running else None
-        is_older = version is not None and version.contract < ENCRYPTION_IN_STEPS
-        is_newer = self.plan.topology.talos_of(change.node).contract >= ENCRYPTION_IN_STEPS
-        return is_older and is_newer and change.before == (IDENTITY,)
+
+def _intermediate_step(topology: Topology, keys: _Providers) -> str:
+    """Return the hint that names the setting to apply first, or to stay at."""
+    if not topology.versions.encryption_in_steps:
+        return "restore the encryption key"
+    setting = "reads" if keys.lacks_new_write_key or keys.new[0] == IDENTITY else "writes"
+    return f"set it to `{setting}` and run `up` first ({_MANUAL})"
+
+
+def _compare(change: StackChange) -> list[_Providers]:
+    """Return the providers of every existing control plane, including those that do not change."""
+    return [
+        _Providers(node, providers(old.configuration), providers(new.configuration))
+        for old, node in change.existing_nodes
+        if node.is_controlplane and old.is_controlplane and (new := change.render(node))
+    ]
+
+
+def _upgrade_needs_encryption(change: StackChange, keys: _Providers) -> bool:
+    """Return whether the node has no encryption, and is upgraded to a Talos version that rejects such a config."""
+    installed = change.state.releases.get(keys.node.name)
+    running = read_version(installed.version) if installed else None
+    runs_older = running is not None and running.contract < ENCRYPTION_IN_STEPS
+    gets_newer = change.topology.talos_of(keys.node).contract >= ENCRYPTION_IN_STEPS
+    return runs_older and gets_newer and keys.old == (IDENTITY,)

@@ -7,12 +7,11 @@ import pulumi
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
-from ..changes.analysis import Words
-from .base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode
+from .base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode, Words
 
 WORDS = Words(
-    leaves="; it is then yours to use or to switch off",
-    readdressed="nothing moves it there",
+    leaves="; you can then reuse the machine or power it off",
+    readdressed="nothing assigns the new address to the machine",
 )
 
 

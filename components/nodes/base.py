@@ -1,7 +1,7 @@
 """The interface that every platform implements, so that ``Cluster`` does not depend on the platform."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol, runtime_checkable
 
 import pulumi
@@ -10,8 +10,23 @@ from talos_stacks.findings import Path
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
-from ..changes.analysis import Words
 from .imports import Adoption
+
+
+@dataclass(frozen=True)
+class Words:
+    """The platform-specific parts of the messages about a change. An empty text turns its rule off."""
+
+    leaves: str
+    """What happens to a machine after its node is removed. It starts with the punctuation that joins it."""
+    readdressed: str
+    """Why a node's address cannot change. Empty if the platform assigns the addresses."""
+    made_anew: str = ""
+    """Why a new node cannot have the address of a removed one. Empty if both are the same machine."""
+    renamed: str = ""
+    """What a new cluster name changes on the platform."""
+    reboots: Mapping[str, str] = field(default_factory=dict)
+    """The stack file key for each machine property whose change needs a reboot."""
 
 
 @dataclass(frozen=True)

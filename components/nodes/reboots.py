@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.topology import Topology
 
-from ..changes.talos_upgrade import few_of, without_api
+from ..changes.messages import api_outage_suffix, name_list
 from .imports import differences
 
 _DISK_SIZE = "size"
@@ -38,8 +38,8 @@ class Reboots:
 
     def _warn(self) -> None:
         for key, names in sorted(self._nodes_by_key.items()):
-            api_outage = without_api(self._topology, names)
-            pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({few_of(sorted(names))}){api_outage}")
+            api_outage = api_outage_suffix(self._topology, names)
+            pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({name_list(sorted(names))}){api_outage}")
 
 
 def rebooting(old: Any, new: Any, causes: Mapping[str, str]) -> set[str]:

@@ -1,1 +1,1 @@
-"""Resource classes of the talos-lifecycle provider."""
+"""The resource classes of the talos-lifecycle provider, which ``talos_stacks.lifecycle.provider`` implements."""

@@ -1,4 +1,4 @@
-"""The Kubernetes of a cluster: a resource of this project's own provider."""
+"""The resource that upgrades Kubernetes."""
 
 from collections.abc import Mapping
 
@@ -12,27 +12,27 @@ from .node import PACKAGE
 
 
 class Kubernetes(pulumi.CustomResource):
-    """What the machines run of Kubernetes. Other images are brought to the whole cluster, component by component.
+    """The Kubernetes images on all nodes. A change is rolled out to the whole cluster, one component at a time.
 
-    The configurations that are applied afterwards find them as they are, and move none.
+    The machine configs are applied afterwards, and so change no image.
     """
 
     def __init__(
         self,
         topology: Topology,
         machines: Mapping[str, ProvisionedNode],
-        configurations: Mapping[str, pulumi.Output[str]],
-        living: bool,
+        configs: Mapping[str, pulumi.Output[str]],
+        is_bootstrapped: bool,
         opts: pulumi.ResourceOptions,
     ) -> None:
-        """Take what is wanted from the configurations, by node name; ``living``: the cluster was there before."""
+        """Read the desired images from each node's config. ``is_bootstrapped`` refers to the start of this update."""
         nodes = [
             {
                 "node": node.name,
                 "address": machines[node.name].address,
                 "machineType": node.machine_type,
-                # The configuration is a secret as a whole; the names of images are none.
-                "images": pulumi.Output.unsecret(configurations[node.name].apply(kubernetes_images)),
+                # The config as a whole is a secret, but image names are not.
+                "images": pulumi.Output.unsecret(configs[node.name].apply(kubernetes_images)),
             }
             for node in topology.nodes
         ]
@@ -40,6 +40,6 @@ class Kubernetes(pulumi.CustomResource):
             "version": str(topology.versions.kubernetes),
             "nodes": nodes,
             "timeout": topology.rollout.timeout,
-            "living": living,
+            "living": is_bootstrapped,
         }
         super().__init__(f"{PACKAGE}:index:Kubernetes", "kubernetes", properties, opts)

@@ -1,4 +1,4 @@
-"""The bootstrap manifests of a cluster: a resource of this project's own provider."""
+"""The resource that syncs the bootstrap manifests to Kubernetes."""
 
 import hashlib
 import re
@@ -17,75 +17,72 @@ from talos_stacks.machineconfig.redaction import looks_secret, looks_secret_in_a
 from ..nodes.base import ProvisionedNode
 from .node import PACKAGE
 
-_SECRET = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
-"""An object that is there to hold secrets, whatever they look like."""
+_SECRET_KIND = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
+"""Matches a Secret object, which is hidden whatever its values look like."""
 
 
 class Manifests(pulumi.CustomResource):
-    """What Talos makes in Kubernetes. Machines only make what is missing: all else of a change is done here."""
+    """The objects that Talos creates in Kubernetes. Talos only creates missing ones; this updates and prunes them."""
 
     def __init__(
         self,
         plan: Plan,
         machines: Mapping[str, ProvisionedNode],
-        configurations: Mapping[str, pulumi.Output[str]],
-        living: bool,
+        configs: Mapping[str, pulumi.Output[str]],
+        is_bootstrapped: bool,
         opts: pulumi.ResourceOptions,
     ) -> None:
-        """Take what is wanted from the configurations of the control planes, by node name.
-
-        ``living``: the cluster was there before this run.
-        """
+        """Read the manifests from the control plane configs. ``is_bootstrapped`` refers to the start of this update."""
         topology = plan.topology
         names = [node.name for node in topology.controlplanes]
-        # The configurations are secrets as a whole. What the files say in clear of manifests may be seen.
-        texts = pulumi.Output.unsecret(pulumi.Output.all(*(configurations[each] for each in names)))
+        # The configs as a whole are secrets, but manifests that the patches contain in plaintext may be shown.
+        texts = pulumi.Output.unsecret(pulumi.Output.all(*(configs[name] for name in names)))
         properties: dict[str, pulumi.Input[Any]] = {
-            "controlPlanes": [{"node": each, "address": machines[each].address} for each in names],
+            "controlPlanes": [{"node": name, "address": machines[name].address} for name in names],
             "talos": str(topology.versions.talos),
-            "settings": texts.apply(_settings),
-            "manifests": texts.apply(partial(_manifests, shown(plan))),
+            "settings": texts.apply(_settings_digest),
+            "manifests": texts.apply(partial(_manifest_inputs, visible_manifests(plan))),
             "timeout": topology.rollout.timeout,
-            "living": living,
+            "living": is_bootstrapped,
         }
         super().__init__(f"{PACKAGE}:index:Manifests", "manifests", properties, opts)
 
 
-def shown(plan: Plan) -> dict[str, str]:
-    """Return the manifests whose names may be shown, by name, with their texts; empty where the text may not."""
-    found: dict[str, str] = {}
+def visible_manifests(plan: Plan) -> dict[str, str]:
+    """Return the text of each manifest whose name may be shown. A text that must stay hidden is an empty string."""
+    visible: dict[str, str] = {}
     for node in plan.topology.controlplanes:
-        final = made(plan.topology, node, plan.patches[node.name])
-        for name, text in declared(final.text).manifests.items() if isinstance(final, Final) else ():
-            if _is_open(name):
-                found[name] = text if _may_be_seen(text) else ""
-    return found
+        config = made(plan.topology, node, plan.patches[node.name])
+        for name, text in declared(config.text).manifests.items() if isinstance(config, Final) else ():
+            if _can_show_line(name):
+                visible[name] = text if _can_show_manifest(text) else ""
+    return visible
 
 
-def _is_open(text: str) -> bool:
+def _can_show_line(text: str) -> bool:
     return all_shown(text) == text and not looks_secret((), text)
 
 
-def _may_be_seen(text: str) -> bool:
-    """Whether an inline manifest, or the URL of one, asks for no secret and has none in clear."""
+def _can_show_manifest(text: str) -> bool:
+    """Return whether an inline manifest or a manifest URL neither references nor contains a secret."""
     if "\n" not in text:
-        return _is_open(text) and not _SECRET.search(text)
-    return all_shown(text) == text and not _SECRET.search(text) and not looks_secret_in_a_manifest(text)
+        return _can_show_line(text) and not _SECRET_KIND.search(text)
+    return all_shown(text) == text and not _SECRET_KIND.search(text) and not looks_secret_in_a_manifest(text)
 
 
-def _manifests(open_ones: Mapping[str, str], texts: Sequence[str]) -> dict[str, pulumi.Input[str]]:
-    """Return each manifest by its name: its text, or a digest that is a secret too."""
-    everything = {name: text for each in reversed(texts) for name, text in declared(each).manifests.items()}
-    hidden = sorted(everything.keys() - open_ones.keys())
-    found: dict[str, pulumi.Input[str]] = {}
-    for name, text in everything.items():
-        key = name if name in open_ones else f"(secret {hidden.index(name) + 1})"
-        found[key] = text if text and open_ones.get(name) == text else pulumi.Output.secret(_digest((name, text)))
-    return found
+def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict[str, pulumi.Input[str]]:
+    """Return each manifest's text by name. A hidden text becomes a secret digest, and a hidden name a number."""
+    manifests = {name: text for config in reversed(configs) for name, text in declared(config).manifests.items()}
+    hidden_names = sorted(manifests.keys() - visible.keys())
+    inputs: dict[str, pulumi.Input[str]] = {}
+    for name, text in manifests.items():
+        key = name if name in visible else f"(secret {hidden_names.index(name) + 1})"
+        inputs[key] = text if text and visible.get(name) == text else pulumi.Output.secret(_digest((name, text)))
+    return inputs
 
 
-def _settings(texts: Iterable[str]) -> pulumi.Output[str]:
-    return pulumi.Output.secret(_digest(sorted({declared(each).settings for each in texts})))
+def _settings_digest(configs: Iterable[str]) -> pulumi.Output[str]:
+    return pulumi.Output.secret(_digest(sorted({declared(config).settings for config in configs})))
 
 
 def _digest(texts: Iterable[str]) -> str:

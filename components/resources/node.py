@@ -1,27 +1,26 @@
-"""The resources of this project's own provider that say what a machine runs, and how it leaves."""
+"""The talos-lifecycle provider, and its resources for a single node."""
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.clients.talos import Credentials, address_map
+from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, task_inputs
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..nodes.base import ProvisionedNode
 
 PACKAGE = "talos-lifecycle"
-"""Never the name of the project: the engine puts the config of that name, secrets too, into the environment."""
-
-ControlPlanes = Sequence[Mapping[str, pulumi.Input[str | bool]]]
-"""The name and the address of each, as ``node`` and ``address``; ``kubeadm`` or ``retire`` where it leaves."""
+"""Must differ from the project name, or Pulumi would put the project's config and secrets into the environment."""
 
 
 class Machines(pulumi.ProviderResource):
-    """Owns the identity that the provider calls machines with, a secret, so that the state has it once."""
+    """The talos-lifecycle provider. It holds the credentials for all its resources, so the state has them only once.
+
+    Pulumi starts the plugin from the path in Pulumi.yaml.
+    """
 
     def __init__(
         self,
@@ -32,63 +31,71 @@ class Machines(pulumi.ProviderResource):
         opens_kubeadm: bool = False,
         cloud: pulumi.Output[str] | None = None,
     ) -> None:
-        """Configure the provider in ``provider/``; the engine starts it, as Pulumi.yaml says.
+        """Configure the provider.
 
-        ``opens_kubeadm``: the credentials also open the control planes of a kubeadm cluster. ``cloud`` is where
-        these may be servers, and who asks there.
+        Args:
+            name: The resource name.
+            credentials: The os:admin credentials.
+            opts: The resource options.
+            opens_kubeadm: Also pass the etcd and Kubernetes CAs, which give access to kubeadm control planes.
+            cloud: The endpoint and credentials of the cloud in which kubeadm nodes may be stopped.
         """
-        identity = {
-            "ca": credentials.apply(lambda known: known.ca.decode()),
-            "crt": credentials.apply(lambda known: known.crt.decode()),
-            "key": credentials.apply(lambda known: known.key.decode()),
+        config = {
+            "ca": credentials.apply(lambda value: value.ca.decode()),
+            "crt": credentials.apply(lambda value: value.crt.decode()),
+            "key": credentials.apply(lambda value: value.key.decode()),
         }
         if opens_kubeadm:
-            identity |= {
-                "etcdCa": credentials.apply(lambda known: known.access.etcd.crt.decode()),
-                "etcdCaKey": credentials.apply(lambda known: known.access.etcd.key.decode()),
-                "kubernetesCa": credentials.apply(lambda known: known.access.kubernetes.crt.decode()),
-                "kubernetesCaKey": credentials.apply(lambda known: known.access.kubernetes.key.decode()),
+            config |= {
+                "etcdCa": credentials.apply(lambda value: value.access.etcd.crt.decode()),
+                "etcdCaKey": credentials.apply(lambda value: value.access.etcd.key.decode()),
+                "kubernetesCa": credentials.apply(lambda value: value.access.kubernetes.crt.decode()),
+                "kubernetesCaKey": credentials.apply(lambda value: value.access.kubernetes.key.decode()),
             }
         if cloud:
-            identity["cloud"] = cloud
-        if known := ways.in_use():
-            identity["ways"] = pulumi.Output.from_input(json.dumps(known, sort_keys=True))
-        super().__init__(PACKAGE, name, {key: pulumi.Output.secret(value) for key, value in identity.items()}, opts)
+            config["cloud"] = cloud
+        if mapping := address_map.in_use():
+            config["ways"] = pulumi.Output.from_input(json.dumps(mapping, sort_keys=True))
+        super().__init__(PACKAGE, name, {key: pulumi.Output.secret(value) for key, value in config.items()}, opts)
 
 
 class Release(pulumi.CustomResource):
-    """What Talos a machine runs. A changed version or schematic upgrades it; all else are settings of the way there."""
+    """The Talos installation of a node. A new version or schematic upgrades the node; other inputs only control how."""
 
     def __init__(
         self,
         topology: Topology,
-        provisioned: ProvisionedNode,
+        machine: ProvisionedNode,
         schematic: str,
-        planes: ControlPlanes,
+        control_planes: ControlPlaneInputs,
         opts: pulumi.ResourceOptions,
     ) -> None:
-        """Take what is wanted from the topology: the id of a ``schematic``; ``planes`` has one that retires too."""
-        node = topology.node(provisioned.name)
-        # As the platform says: another address is known when the machine is.
-        properties = {**way_of(topology, node, schematic, planes), "address": provisioned.address}
+        """``schematic`` is the schematic ID. ``control_planes`` includes those that are leaving."""
+        node = topology.node(machine.name)
+        # The platform's address may differ from the topology's, and is known only once the machine exists.
+        properties = {**way_of(topology, node, schematic, control_planes), "address": machine.address}
         super().__init__(f"{PACKAGE}:index:Release", node.name, properties, opts)
 
 
 class Membership(pulumi.CustomResource):
-    """What a machine leaves before it goes: deleting it moves its pods away, lets it leave etcd and resets it.
+    """A node's membership in the cluster. Deleting it drains the node, removes it from etcd and resets it.
 
-    It comes before release and configuration, which are made again where it is replaced, and after the machine itself,
-    which is deleted after it.
+    It depends on the machine, which is therefore deleted after it. The Release and the ConfigurationApply depend on it,
+    and are recreated when it is replaced.
     """
 
     def __init__(
-        self, topology: Topology, provisioned: ProvisionedNode, planes: ControlPlanes, opts: pulumi.ResourceOptions
+        self,
+        topology: Topology,
+        machine: ProvisionedNode,
+        control_planes: ControlPlaneInputs,
+        opts: pulumi.ResourceOptions,
     ) -> None:
-        """Take from the topology how it would end; ``planes`` are those that stay."""
-        node, reset = topology.node(provisioned.name), topology.rollout.reset
+        """``control_planes`` does not include those that are retiring."""
+        node, reset = topology.node(machine.name), topology.rollout.reset
         properties = {
-            **task(topology, node, planes),
-            "address": provisioned.address,
+            **task_inputs(topology, node, control_planes),
+            "address": machine.address,
             "systemLabelsToWipe": list(reset.system_labels_to_wipe),
             "reboot": reset.reboot,
         }
@@ -96,54 +103,29 @@ class Membership(pulumi.CustomResource):
 
 
 class Departure(pulumi.CustomResource):
-    """A machine of kubeadm's that has gone: emptied, switched off by its owner, out of etcd, without a Node."""
+    """The removal of a kubeadm node. Once created, the node is drained, powered off, out of etcd, and has no Node."""
 
     def __init__(
         self,
         topology: Topology,
-        machine: KubeadmNode,
+        node: KubeadmNode,
         successor: Node,
-        planes: ControlPlanes,
+        control_planes: ControlPlaneInputs,
         opts: pulumi.ResourceOptions,
     ) -> None:
-        """Take from the topology how it goes; ``planes`` are the control planes of both kinds that there are then."""
+        """``control_planes`` are the other kubeadm and Talos control planes at the time of the removal."""
         properties = {
-            **task(topology, machine, planes),
+            **task_inputs(topology, node, control_planes),
             "successor": {"node": successor.name, "address": str(successor.address)},
-            "server": machine.server or "",
+            "server": node.server or "",
         }
-        super().__init__(f"{PACKAGE}:index:Departure", machine.name, properties, opts)
+        super().__init__(f"{PACKAGE}:index:Departure", node.name, properties, opts)
 
 
-def control_planes(nodes: Iterable[Node | KubeadmNode]) -> ControlPlanes:
-    """Return control planes as the provider takes them."""
-    return [{"node": node.name, "address": str(node.address), **_marks(node)} for node in nodes]
-
-
-def _marks(node: Node | KubeadmNode) -> dict[str, bool]:
-    if isinstance(node, KubeadmNode):
-        return {"kubeadm": True}
-    return {"retire": True} if node.retire else {}
-
-
-def task(topology: Topology, machine: Node | KubeadmNode, planes: ControlPlanes) -> dict[str, Any]:
-    """Return what the provider is told of every machine that goes down or leaves."""
-    rollout = topology.rollout
+def way_of(topology: Topology, node: Node, schematic: str, control_planes: ControlPlaneInputs) -> dict[str, Any]:
+    """Return the properties of a node's Release."""
     return {
-        "node": machine.name,
-        "address": str(machine.address),
-        "machineType": "controlplane" if machine.is_controlplane else "worker",
-        "controlPlanes": list(planes),
-        "timeout": rollout.timeout,
-        "drainTimeout": rollout.drain.timeout,
-        "goOnUndrained": rollout.drain.on_timeout == "continue",
-    }
-
-
-def way_of(topology: Topology, node: Node, schematic: str, planes: ControlPlanes) -> dict[str, Any]:
-    """Return what a node shall run and how it gets there, for the resource and for the gates."""
-    return {
-        **task(topology, node, planes),
+        **task_inputs(topology, node, control_planes),
         "version": str(topology.talos_of(node)),
         "schematic": schematic,
         "image": NodeFacts(topology, node).installer,

@@ -1,122 +1,134 @@
-"""What is registered after what in a living cluster: releases of Talos, then Kubernetes, then configurations.
+"""Late dependencies: ``depends_on`` values that delay the registration of a worker's resources.
 
-Control planes come before workers each time, and sick workers before healthy ones. All of it waits here and not only in
-a hook: a waiting hook holds one of the engine's few steps at a time (`--parallel`), which others need.
+A healthy worker waits for unhealthy ones in its gate too. But a waiting hook occupies one of Pulumi's ``--parallel``
+steps, and enough of them would leave none for the nodes they wait for. See docs/adr/0002.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import pulumi
 
 from talos_stacks.machineconfig import Plan
-from talos_stacks.topology import Node
+from talos_stacks.topology import Node, Topology
 
-from ..state.deployed import Record, Running, kubernetes_images
+from ..state.deployed import InstalledTalos, Record, kubernetes_images
 from .hooks import Rollout
+from .once import Once
+from .unhealthy_first import HEAD_START, HealthSurvey
 
 Dependencies = pulumi.Input[Sequence[pulumi.Resource]]
-ByNode = Mapping[str, pulumi.Resource]
 
 
-class Order:
-    """Owns what the changes of one run depend on. A preview asks no machine."""
+class MachineOrder:
+    """Registers the machines of unhealthy workers before those of healthy ones. More memory may be what they need."""
 
-    def __init__(
-        self, plan: Plan, rollout: Rollout, record: Record, configurations: Mapping[str, pulumi.Output[str]]
-    ) -> None:
-        """Know nothing of the resources yet."""
+    def __init__(self, topology: Topology, rollout: Rollout, existing: Collection[str]) -> None:
+        """``existing`` names the nodes whose machines the platform has already created, and may change."""
+        self._workers = {node.name: node for node in topology.workers if node.name in existing}
+        self._registry = rollout.registry
+        # The gates have their own survey. They need the health of the workers after the control planes have changed.
+        self._survey = HealthSurvey(rollout.probe, self._workers.values())
+
+    def machine_dependencies(self, node: Node) -> Dependencies:
+        """Return an empty list, which for a healthy worker resolves only after the unhealthy ones have changed."""
+        if pulumi.runtime.is_dry_run() or node.name not in self._workers:
+            return []
+        return pulumi.Output.from_input(self._wait_for_predecessors(node))
+
+    async def _wait_for_predecessors(self, node: Node) -> Sequence[pulumi.Resource]:
+        if names := frozenset[str]().union(*await self._survey.predecessors_of(node)):
+            urns = (resource.urn.future() for name in names for resource in self._registry.machines[name].resources)
+            # A head start is enough. They may be stuck in a drain that needs this worker's change.
+            await asyncio.wait([asyncio.gather(*urns, return_exceptions=True)], timeout=HEAD_START)
+        return []
+
+
+class NodeOrder:
+    """Orders Talos upgrades, the Kubernetes upgrade and config applies in a running cluster.
+
+    In each phase, control planes go before workers, and unhealthy workers before healthy ones.
+    """
+
+    def __init__(self, plan: Plan, rollout: Rollout, state: Record) -> None:
         self._plan = plan
         self._rollout = rollout
-        self._record = record
-        self._configurations = configurations
-        self._releases: ByNode = {}
-        self._places = asyncio.Semaphore(2 * plan.topology.rollout.workers_at_once)
-        self._applied: ByNode = {}
-        self._kubernetes: pulumi.Resource | None = None
-        self._moving: asyncio.Task[bool] | None = None
+        self._registry = rollout.registry
+        self._state = state
+        self._upgrade_window = asyncio.Semaphore(2 * plan.topology.rollout.workers_at_once)
+        self._kubernetes_changes = Once(self._compare_kubernetes_images)
 
-    def resources_are(self, *, releases: ByNode, applied: ByNode) -> None:
-        """Name what workers of a living cluster wait for."""
-        self._releases, self._applied = releases, applied
+    def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
+        """Return the dependencies of a Release. A worker's waits for the control planes' steps before Kubernetes."""
 
-    def kubernetes_is(self, kubernetes: pulumi.Resource) -> None:
-        """Name what the configurations of a living cluster wait for, where it changes."""
-        self._kubernetes = kubernetes
-
-    def release(self, node: Node, *earlier: pulumi.Resource) -> Dependencies:
-        """Return what a release depends on: a worker's waits for what the control planes do before Kubernetes."""
-
-        async def dependencies() -> Sequence[pulumi.Resource]:
+        async def resolve() -> Sequence[pulumi.Resource]:
             if await self._follows_control_planes(node):
-                last = self._releases if await self._moves() else self._applied
-                await self._control_planes_have(last)
-                await self._queue_for_upgrade(node, earlier, until=last[node.name])
-            return list(earlier)
+                last_steps = self._registry.releases if await self._kubernetes_changes() else self._registry.applies
+                await self._wait_for_control_planes(last_steps)
+                await self._queue_for_upgrade(node, static, until=last_steps[node.name])
+            return list(static)
 
-        return list(earlier) if pulumi.runtime.is_dry_run() else pulumi.Output.from_input(dependencies())
+        return list(static) if pulumi.runtime.is_dry_run() else pulumi.Output.from_input(resolve())
 
-    def configuration(self, node: Node, *earlier: pulumi.Resource) -> Dependencies:
-        """Return what an apply depends on.
+    def apply_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
+        """Return the dependencies of a ConfigurationApply.
 
-        Kubernetes only where it changes: otherwise a machine that joins again would wait for the releases of others,
-        and one of these for it. A preview returns the same resources, because an update plan records them.
+        They include the Kubernetes resource only if it changes. Otherwise a rejoining node would wait for the Releases
+        of other nodes, and one of those for the rejoining node. A preview returns the same resources as an update,
+        because an update plan records them.
         """
 
-        async def dependencies() -> Sequence[pulumi.Resource]:
+        async def resolve() -> Sequence[pulumi.Resource]:
             if not pulumi.runtime.is_dry_run() and await self._follows_control_planes(node):
-                await self._control_planes_have(self._applied)
-                await self._queue_for_change(node, earlier)
-            return [*earlier, self._kubernetes] if self._kubernetes and await self._moves() else list(earlier)
+                await self._wait_for_control_planes(self._registry.applies)
+                await self._queue_for_apply(node, static)
+            kubernetes = self._registry.kubernetes
+            return [*static, kubernetes] if kubernetes and await self._kubernetes_changes() else list(static)
 
-        return pulumi.Output.from_input(dependencies())
+        return pulumi.Output.from_input(resolve())
 
     async def _follows_control_planes(self, node: Node) -> bool:
-        """A worker of a living cluster does. Where the control planes do not say whether it lives, the state does."""
+        """Return whether this is a worker of a running cluster. If the control planes do not respond, use the state."""
         if node.is_controlplane:
             return False
-        living = await self._rollout.living()
-        return self._record.lives if living is None else living
+        etcd_exists = await self._rollout.etcd_exists()
+        return self._state.lives if etcd_exists is None else etcd_exists
 
-    async def _control_planes_have(self, resources: ByNode) -> None:
-        await _made(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)
+    async def _wait_for_control_planes(self, resources: Mapping[str, pulumi.Resource]) -> None:
+        await _wait_for(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)
 
-    async def _queue_for_upgrade(self, node: Node, earlier: Sequence[pulumi.Resource], until: pulumi.Resource) -> None:
-        """Give the engine two batches at most: it takes steps as they come, and would leave all applies to the end."""
-        running = self._record.releases.get(node.name)
-        if running and running != Running.wanted(self._plan, node):
-            await _made(earlier)
-            await self._rollout.let_the_sick_go_first(node, upgrade=True)
-            if self._places.locked() and not await self._rollout.is_configured(node):
-                return  # a machine that was replaced only joins, and the pods of those before it may need that
-            await self._places.acquire()
-            over = asyncio.gather(until.urn.future(), return_exceptions=True)
-            over.add_done_callback(lambda _: self._places.release())
+    async def _queue_for_upgrade(self, node: Node, static: Sequence[pulumi.Resource], until: pulumi.Resource) -> None:
+        """Register at most two batches at a time. Pulumi runs steps in arrival order, and would apply configs last."""
+        installed = self._state.releases.get(node.name)
+        if installed and installed != InstalledTalos.desired(self._plan, node):
+            await _wait_for(static)
+            await self._rollout.wait_for_predecessors(node, is_upgrade=True)
+            if self._upgrade_window.locked() and not await self._rollout.probe.is_configured(node):
+                return  # A replaced machine only joins, and pods drained from the nodes before it may need the room.
+            await self._upgrade_window.acquire()
+            done = asyncio.gather(until.urn.future(), return_exceptions=True)
+            done.add_done_callback(lambda _: self._upgrade_window.release())
 
-    async def _queue_for_change(self, node: Node, earlier: Sequence[pulumi.Resource]) -> None:
-        applied, text = self._record.nodes.get(node.name), await self._configurations[node.name].future() or ""
-        if applied and applied.text != text and not applied.differs_by_installer_only(text):
-            await _made(earlier)
-            await self._rollout.let_the_sick_go_first(node, upgrade=False)
+    async def _queue_for_apply(self, node: Node, static: Sequence[pulumi.Resource]) -> None:
+        applied, config = self._state.nodes.get(node.name), await self._registry.configs[node.name].future() or ""
+        if applied and applied.text != config and not applied.differs_by_installer_only(config):
+            await _wait_for(static)
+            await self._rollout.wait_for_predecessors(node, is_upgrade=False)
 
-    async def _moves(self) -> bool:
-        """Look once a run whether a machine that is there gets another image of Kubernetes."""
-        if self._moving is None:
-            self._moving = asyncio.create_task(self._look())
-        return await asyncio.shield(self._moving)
-
-    async def _look(self) -> bool:
-        for name, configuration in self._configurations.items():
-            has = self._record.runs(name)
-            if has and self._images_differ(has, await configuration.future()):
+    async def _compare_kubernetes_images(self) -> bool:
+        """Return whether any existing node gets a different Kubernetes image."""
+        for name, config in self._registry.configs.items():
+            running = self._state.kubernetes_images_of(name)
+            if running and self._images_differ(running, await config.future()):
                 return True
         return False
 
-    def _images_differ(self, running: Mapping[str, str], configuration: str | None) -> bool:
-        if configuration is None:  # unknown in a preview, such as before a rotation
+    def _images_differ(self, running: Mapping[str, str], config: str | None) -> bool:
+        if config is None:  # unknown in a preview, for example before a rotation
             return any(f":{self._plan.topology.versions.kubernetes}" not in image for image in running.values())
-        return running != kubernetes_images(configuration)
+        return running != kubernetes_images(config)
 
 
-async def _made(resources: Iterable[pulumi.Resource]) -> None:
+async def _wait_for(resources: Iterable[pulumi.Resource]) -> None:
+    """Wait until Pulumi has finished the step of each resource."""
     await asyncio.gather(*(resource.urn.future() for resource in resources))

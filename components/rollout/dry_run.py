@@ -1,6 +1,6 @@
-"""Let a machine reject a configuration in a dry run, before the Talos provider applies it.
+"""Let a node reject a configuration in a dry run, before the Talos provider applies it.
 
-The provider prints a rejection as it is. Talos quotes the configuration in it, secrets included: for a change that
+The provider prints a rejection verbatim, and Talos quotes the configuration in it, secrets included. For a change that
 needs a reboot in the mode `no_reboot`, it sends the diff.
 """
 
@@ -16,9 +16,9 @@ _NEEDS_REBOOT = "can't be applied in immediate mode"
 async def check_configuration(
     node: Node, configuration: str, mode: ApplyMode, credentials: Credentials, patience: Patience
 ) -> None:
-    """Raise a TalosError without secrets if the machine would reject the configuration in this mode.
+    """Raise a TalosError without secrets if the node would reject the configuration in this mode.
 
-    Raises NotReady if the machine does not answer in time.
+    Raises NotReady if the node does not respond in time.
     """
 
     async def dry_run() -> Unmet | None:
@@ -26,7 +26,7 @@ async def check_configuration(
             await (await fleet.client(node)).apply(configuration, mode=mode, dry_run=True)
         except TalosError as error:
             if error.code in SILENT:
-                return Unmet(error.message, error.cure, "it to check the configuration")
+                return Unmet(error.message, error.cure, "the node to check the configuration")
             if _NEEDS_REBOOT in error.message:
                 hint = "set rollout.applyMode to auto or staged, or revert the change that needs a reboot"
                 raise TalosError(node.name, error.code, f"this change {_NEEDS_REBOOT}", cure=hint) from None

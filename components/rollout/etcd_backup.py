@@ -1,4 +1,4 @@
-"""The snapshot of etcd before the first control plane of an upgrade, or of a kubeadm cluster that is taken over."""
+"""Take an etcd snapshot before a control plane upgrade or a kubeadm migration."""
 
 from collections.abc import Sequence
 
@@ -13,17 +13,18 @@ from talos_stacks.topology import Topology
 
 from ..plan import PROJECT
 
-NONE = "no snapshot of etcd is taken before the {}, because the stack file has no `backup` (docs/operations.md, etcd)"
 
-
-async def keep_snapshot(
-    topology: Topology, planes: Sequence[Machine], credentials: Credentials, patience: Patience, *, before: str
+async def back_up_etcd(
+    topology: Topology, control_planes: Sequence[Machine], credentials: Credentials, patience: Patience, *, before: str
 ) -> None:
-    """Keep one where the stack file says; warn where it has no place for it. Raises SnapshotError."""
+    """Save a snapshot to the stack's ``backup`` location, or warn if there is none. Raises SnapshotError."""
     backup = topology.backup
     if backup is None:
-        pulumi.log.warn(NONE.format(before))
+        pulumi.log.warn(
+            f"no etcd snapshot is taken before the {before}, because the stack file has no `backup`"
+            " (docs/operations.md, etcd)"
+        )
         return
-    place = place_of(backup, PROJECT)
-    taken = await take(topology.name, planes, credentials, place, backup.recipients, patience=patience)
-    pulumi.log.info(str(taken))
+    storage = place_of(backup, PROJECT)
+    snapshot = await take(topology.name, control_planes, credentials, storage, backup.recipients, patience=patience)
+    pulumi.log.info(str(snapshot))

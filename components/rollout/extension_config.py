@@ -1,4 +1,4 @@
-"""What the services of new system extensions wait for, given to a machine before it boots the image that has them."""
+"""Configure new system extensions on a node before it boots the image that contains them."""
 
 from dataclasses import replace
 
@@ -13,45 +13,45 @@ _KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 
 
 async def configure_extensions(
-    node: Node, wanted: str, recorded: str, credentials: Credentials, patience: Patience
+    node: Node, desired: str, applied: str, credentials: Credentials, patience: Patience
 ) -> None:
-    """Give a machine the configurations of services and the kernel modules that are ``wanted`` and not ``recorded``.
+    """Add the extension service configs and kernel modules that are new in ``desired``, and change nothing else.
 
-    Nothing else changes. Raises NotReady and TalosError.
+    ``applied`` is the config in the state. Raises NotReady and TalosError.
     """
-    if not any(word in wanted for word in (*_KINDS, "modules:")):
+    if not any(keyword in desired for keyword in (*_KINDS, "modules:")):
         return
-    new, old = parse_configuration(wanted), parse_configuration(recorded)
+    new, old = parse_configuration(desired), parse_configuration(applied)
 
-    async def give() -> Unmet | None:
+    async def apply() -> Unmet | None:
         try:
             client = await fleet.client(node)
-            version, texts = (await client.version()).tag, await client.machine_configurations()
-            kept = texts.get("persistent", texts["v1alpha1"])
-            has = parse_configuration(kept, version)
-            ready = with_extensions(has, new, old)
-            if ready != has:
-                patience.report(f"{label(node)}: gets what the services of its extensions wait for")
-                mode = ApplyMode.NO_REBOOT if kept == texts["v1alpha1"] else ApplyMode.STAGED
-                await client.apply(ready.text, mode=mode)
+            version, configs = (await client.version()).tag, await client.machine_configurations()
+            persistent = configs.get("persistent", configs["v1alpha1"])
+            current = parse_configuration(persistent, version)
+            extended = with_extensions(current, new, old)
+            if extended != current:
+                patience.report(f"{label(node)}: applying the config that its extension services wait for")
+                mode = ApplyMode.NO_REBOOT if persistent == configs["v1alpha1"] else ApplyMode.STAGED
+                await client.apply(extended.text, mode=mode)
         except TalosError as error:
             if error.code not in SILENT:
                 raise
-            return Unmet(error.message, error.cure, "it to take what its extensions wait for")
+            return Unmet(error.message, error.cure, "the node to accept the config of its extensions")
         return None
 
     async with patience.fleet(credentials) as fleet:
-        await until_met(node, give, patience)
+        await until_met(node, apply, patience)
 
 
-def with_extensions(has: Configuration, wanted: Configuration, recorded: Configuration) -> Configuration:
-    """Return what a machine ``has`` with the same; what an earlier try gave it gives way to what is wanted now."""
-    known = {each.id for each in recorded.documents}
-    new = {each.id: each for each in wanted.documents if each.kind in _KINDS and each.id not in known}
-    documents = {each.id: each.copy() for each in has.documents} | new
-    loaded = {each["name"] for each in has.find("machine", "kernel", "modules") or ()}
-    modules = wanted.v1alpha1["machine"].get("kernel", {}).get("modules", ())
-    if missing := [each for each in modules if each["name"] not in loaded]:
+def with_extensions(current: Configuration, desired: Configuration, applied: Configuration) -> Configuration:
+    """Return ``current`` with the new extension documents and modules. They replace those of an earlier attempt."""
+    applied_ids = {document.id for document in applied.documents}
+    new = {doc.id: doc for doc in desired.documents if doc.kind in _KINDS and doc.id not in applied_ids}
+    documents = {document.id: document.copy() for document in current.documents} | new
+    loaded = {module["name"] for module in current.find("machine", "kernel", "modules") or ()}
+    modules = desired.v1alpha1["machine"].get("kernel", {}).get("modules", ())
+    if missing := [module for module in modules if module["name"] not in loaded]:
         machine = documents["v1alpha1", ""].values["machine"]
         machine.setdefault("kernel", {}).setdefault("modules", []).extend(missing)
-    return replace(has, documents=tuple(documents.values()))
+    return replace(current, documents=tuple(documents.values()))

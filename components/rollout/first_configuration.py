@@ -1,10 +1,7 @@
-"""A machine's first configuration is applied in the mode `auto`, whatever `rollout.applyMode` is.
+"""Apply a node's first configuration in the mode `auto`, whatever `rollout.applyMode` is.
 
 Up to Talos 1.12, maintenance mode rejects `no_reboot` and `staged`. From 1.13 on it accepts `staged` and never boots.
 """
-
-from collections.abc import Mapping
-from typing import Any
 
 import pulumi
 
@@ -14,7 +11,7 @@ from talos_stacks.clients.talos.errors import Code
 from talos_stacks.clients.talos.polling import Patience, until_met
 from talos_stacks.topology import Node
 
-from ..changes.config_impact import configuration_in
+from ..changes.config_impact import ApplyInputs, config_in
 from ..state.deployed import Record
 
 _AUTO = "auto"
@@ -24,27 +21,25 @@ _PROVIDER_MODES = {"auto": _AUTO, "reboot": _AUTO, "no_reboot": "no_reboot", "st
 """The Talos provider's mode for each `rollout.applyMode`. The rollout does the reboot, because it drains first."""
 
 
-def choose_apply_mode(wanted: str, name: str, record: Record, configuration: pulumi.Output[str]) -> pulumi.Input[str]:
-    """Return the mode of a node's ConfigurationApply for the `rollout.applyMode` in `wanted`.
+def choose_apply_mode(setting: str, name: str, state: Record, configuration: pulumi.Output[str]) -> pulumi.Input[str]:
+    """Return the mode of a node's ConfigurationApply for the `rollout.applyMode` in `setting`.
 
     A node that was configured with `auto` keeps that mode until its configuration changes. A different mode alone would
     apply the configuration again.
     """
-    mode = _PROVIDER_MODES[wanted]
-    if mode == _AUTO or name not in record.joined:
+    mode = _PROVIDER_MODES[setting]
+    if mode == _AUTO or name not in state.joined:
         return _AUTO
-    applied = record.nodes[name]
+    applied = state.nodes[name]
     if applied.mode != _AUTO:
         return mode
     return pulumi.Output.unsecret(configuration.apply(lambda text: _AUTO if text == applied.text else mode))
 
 
-async def leave_maintenance_mode(
-    node: Node, inputs: Mapping[str, Any] | None, credentials: Credentials, patience: Patience
-) -> None:
+async def leave_maintenance_mode(node: Node, inputs: ApplyInputs, credentials: Credentials, patience: Patience) -> None:
     """Configure a machine in maintenance mode if the provider would not, given the `inputs` of its apply.
 
-    The state does not show every machine that is new: Pulumi may replace a VM in this update, or somebody may have
+    The state does not show every new machine: Pulumi may replace a VM in this update, or someone may have
     reset one. The provider then applies the same configuration again, which changes nothing.
 
     Raises:
@@ -53,7 +48,7 @@ async def leave_maintenance_mode(
     """
     if await pulumi.Output.from_input((inputs or {}).get("applyMode", _AUTO)).future() == _AUTO:
         return
-    configuration = await configuration_in(inputs)
+    configuration = await config_in(inputs)
 
     async def apply() -> Unmet | None:
         try:
@@ -61,8 +56,8 @@ async def leave_maintenance_mode(
         except TalosError as error:
             if error.code is Code.INVALID_ARGUMENT or error.message.startswith(_UNPARSABLE):
                 raise
-            if await ANSWERS.unmet(fleet, node):  # otherwise only the answer was lost
-                return Unmet(error.message, error.cure, "it to accept its first configuration")
+            if await ANSWERS.unmet(fleet, node):  # otherwise only the response was lost
+                return Unmet(error.message, error.cure, "the node to accept its first configuration")
         return None
 
     async with patience.fleet(credentials) as fleet:

@@ -1,4 +1,4 @@
-"""An apply never moves an image of Kubernetes on its own, also not back from where somebody has moved it."""
+"""Keep a config apply from reverting a Kubernetes upgrade that was made outside Pulumi."""
 
 import pulumi
 
@@ -8,26 +8,26 @@ from talos_stacks.clients.talos.polling import Patience, label
 from talos_stacks.topology import Node
 
 
-async def refuse_moved_images(
-    node: Node, applied: str, wanted: str, credentials: Credentials, patience: Patience
+async def check_image_drift(
+    node: Node, applied: str, desired: str, credentials: Credentials, patience: Patience
 ) -> None:
-    """Raise ``pulumi.RunError`` where a machine has an image that neither configuration has.
+    """Raise ``pulumi.RunError`` if the node runs a Kubernetes image that is in neither config.
 
-    The apply would change all components at once, by any number of minor versions. A machine that cannot say what it
-    has is left to the apply, which may be what mends it.
+    The apply would change all components at once, by any number of minor versions. A node that cannot report its
+    config passes, because the apply may be what repairs it.
     """
     try:
         async with patience.fleet(credentials) as fleet:
             running = await (await fleet.client(node)).machine_configuration()
     except TalosError:
         return
-    if running in (applied, wanted):
+    if running in (applied, desired):
         return
-    before, after = images(applied), images(wanted)
-    moved = [name for name, image in images(running).items() if image not in (before.get(name), after.get(name, image))]
-    if moved:
+    old, new = images(applied), images(desired)
+    drifted = [name for name, image in images(running).items() if image not in (old.get(name), new.get(name, image))]
+    if drifted:
         raise pulumi.RunError(
-            f"{label(node)}: has another image of {', '.join(moved)} than the state knows, and its configuration would"
-            " take that back at once; write what runs as versions.kubernetes, or go back by a patch release with"
-            " `pulumi up --refresh`"
+            f"{label(node)}: runs a different image of {', '.join(drifted)} than the Pulumi state records, and applying"
+            " the config would revert that in one step; set versions.kubernetes to the running version, or run"
+            " `pulumi up --refresh` to go back by a patch release"
         )

@@ -1,109 +1,104 @@
-"""What must hold before a machine joins or leaves a kubeadm cluster, or takes the address of its API."""
+"""The checks of a kubeadm migration: before a node joins, leaves or takes over the VIP."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 
-from talos_stacks.clients.talos import Credentials, etcd, https
+from talos_stacks.clients.talos import etcd, https
 from talos_stacks.clients.talos.cluster import wait_to_join
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.kubernetes import PORT
 from talos_stacks.clients.talos.polling import Patience, until_met
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
-from .etcd_backup import keep_snapshot
+from .etcd_backup import back_up_etcd
+from .health import GetCredentials
+from .once import Once
 
-_STOP_KEEPALIVED = "stop it there (`sudo systemctl stop keepalived`): the nodes of Talos's take the address at once"
+_KEEPALIVED_HINT = "run `sudo systemctl stop keepalived` on that node; the Talos nodes then take over the VIP at once"
 
 
-class BeforeTakingOver:
-    """Owns whether this run has begun to move machines, and whether it has looked for some that went back."""
+class MigrationGates:
+    """Runs the checks of one update. The preflight and the check for reverted nodes run only once."""
 
     def __init__(
         self,
         topology: Topology,
-        planes: Sequence[Node | KubeadmNode],
-        credentials: Callable[[], Awaitable[Credentials]],
+        control_planes: Sequence[Node | KubeadmNode],
+        credentials: GetCredentials,
         patience: Patience,
-        departures: Collection[str] = (),
+        removed: Collection[str] = (),
     ) -> None:
-        """Ask nobody yet; ``planes`` are the control planes of both kinds, ``departures`` who has gone by the state."""
+        """``control_planes`` has both kinds. ``removed`` names the kubeadm nodes that the state records as removed."""
         self._topology = topology
-        self._planes = planes
+        self._control_planes = control_planes
         self._credentials = credentials
         self._patience = patience
-        old = topology.kubeadm.nodes if topology.kubeadm else ()
-        self._gone = [each for each in old if each.name in departures]
-        self._looked: asyncio.Task[None] | None = None
-        self._begun: asyncio.Task[None] | None = None
-        self._old = [str(plane.address) for plane in planes if not has_talos(plane)]
+        self._removed = [node for node in (topology.kubeadm.nodes if topology.kubeadm else ()) if node.name in removed]
+        self._kubeadm_addresses = [str(node.address) for node in control_planes if not has_talos(node)]
+        self._checked = Once(self._check_no_node_reverted)
+        self._started = Once(self._start)
 
-    async def nobody_went_back(self) -> None:
-        """Look once a run. Raises ``pulumi.RunError`` with the machines that are kubeadm's again."""
-        if self._looked is None:
-            self._looked = asyncio.create_task(self._look())
-        await asyncio.shield(self._looked)
+    async def check_no_node_reverted(self) -> None:
+        """Raise ``pulumi.RunError`` if a removed kubeadm node is back in the cluster."""
+        await self._checked()
 
-    async def _look(self) -> None:
-        from .reverted_nodes import refuse_gone_back  # a preview asks no machine
+    async def start(self) -> None:
+        """Run the preflight, unless an earlier update passed it, and take an etcd snapshot.
 
-        if self._gone:
-            await refuse_gone_back(self._gone, self._planes, await self._credentials())
-
-    async def taking_the_vip(self, node: Node) -> None:
-        """Wait until keepalived has let the address go: two owners are worse than none. Raises NotReady."""
-        vip = str(self._topology.network.vip)
-
-        async def look() -> Unmet | None:
-            at_vip, *own = await asyncio.gather(*(https.certificate(each, PORT) for each in (vip, *self._old)))
-            if at_vip is None or at_vip not in own:
-                return None
-            holder = self._old[own.index(at_vip)]
-            return Unmet(f"{holder} holds {vip}", _STOP_KEEPALIVED, f"keepalived to let {vip} go")
-
-        await until_met(node, look, self._patience)
-
-    async def joining(self, node: Node) -> None:
-        """Wait until the cluster may have one more. Raises what `begin` does.
-
-        A control plane waits until every member of etcd is up and votes.
+        Raises ``pulumi.RunError`` with all preflight findings, NotReady, KubernetesError and SnapshotError.
         """
+        await self._started()
+
+    async def wait_until_can_join(self, node: Node) -> None:
+        """Call `start`. For a control plane, first wait until every etcd member is up and votes."""
         if node.is_controlplane:
-            await wait_to_join(node, self._planes, await self._credentials(), patience=self._patience)
-        await self.begin()
+            await wait_to_join(node, self._control_planes, await self._credentials(), patience=self._patience)
+        await self.start()
 
-    async def serving(self, node: Node) -> None:
-        """Wait until a control plane that kept its address serves as the others do. Raises NotReady.
+    async def wait_for_vip_release(self, node: Node) -> None:
+        """Wait until keepalived has released the VIP, because two owners are worse than none. Raises NotReady."""
+        vip, addresses = str(self._topology.network.vip), self._kubeadm_addresses
 
-        One at a new address is compared with the machine that it replaces, right before that one goes.
+        async def find_holder() -> Unmet | None:
+            requests = (https.certificate(address, KUBERNETES_API_PORT) for address in (vip, *addresses))
+            vip_certificate, *certificates = await asyncio.gather(*requests)
+            if vip_certificate is None or vip_certificate not in certificates:
+                return None
+            holder = addresses[certificates.index(vip_certificate)]
+            return Unmet(f"{holder} holds {vip}", _KEEPALIVED_HINT, f"keepalived to release {vip}")
+
+        await until_met(node, find_holder, self._patience)
+
+    async def wait_until_serving(self, node: Node) -> None:
+        """Wait until a control plane that reused a kubeadm node's address serves like the others. Raises NotReady.
+
+        One with a new address is instead compared with the node it replaces, right before that node is removed.
         """
-        from talos_stacks.lifecycle.kubeadm_removal.verify import serves_alike  # a preview asks no machine
+        from talos_stacks.lifecycle.kubeadm_removal.verify import serves_alike  # not needed in a preview
 
-        async def another() -> Machine | Unmet:
-            views = await etcd.views(fleet, self._planes)
+        async def find_reference() -> Machine | Unmet:
+            views = await etcd.views(fleet, self._control_planes)
             if others := [view for view in views if view.up and view.address != str(node.address)]:
                 return Machine.of(min(others, key=has_talos))
-            return Unmet("none is up", "restore the quorum first", "another control plane to compare it with")
+            return Unmet("none is up", "restore etcd quorum first", "another control plane to compare the node with")
 
         async with self._patience.fleet(await self._credentials()) as fleet:
-            other = await until_met(node, another, self._patience)
-            await serves_alike(other, Machine.of(node), fleet, self._patience)
+            reference = await until_met(node, find_reference, self._patience)
+            await serves_alike(reference, Machine.of(node), fleet, self._patience)
 
-    async def begin(self) -> None:
-        """Ask once a run whether the first machine may move, unless one did before, and keep a snapshot.
+    async def _check_no_node_reverted(self) -> None:
+        from .reverted_nodes import reject_reverted_nodes  # not needed in a preview
 
-        Raises ``pulumi.RunError`` with everything that a preflight finds, NotReady, KubernetesError and SnapshotError.
-        """
-        if self._begun is None:
-            self._begun = asyncio.create_task(self._begin())
-        await asyncio.shield(self._begun)
+        if self._removed:
+            await reject_reverted_nodes(self._removed, self._control_planes, await self._credentials())
 
-    async def _begin(self) -> None:
-        from .migration_preflight import passed  # a preview asks no machine
+    async def _start(self) -> None:
+        from .migration_preflight import require_preflight  # not needed in a preview
 
-        await self.nobody_went_back()
-        planes = [Machine.of(each) for each in sorted(self._planes, key=has_talos)]
+        await self.check_no_node_reverted()
+        kubeadm_first = [Machine.of(node) for node in sorted(self._control_planes, key=has_talos)]
         credentials = await self._credentials()
-        async with passed(self._topology, planes, credentials, self._patience):
-            await keep_snapshot(self._topology, self._planes, credentials, self._patience, before="move")
+        async with require_preflight(self._topology, kubeadm_first, credentials, self._patience):
+            await back_up_etcd(self._topology, self._control_planes, credentials, self._patience, before="migration")

@@ -1,81 +1,79 @@
-"""The order of a run that takes over a kubeadm cluster: each machine joins, and the one that it replaces goes."""
+"""The order of a kubeadm migration: each Talos node joins, and the kubeadm node that it replaces is removed."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
 
 import pulumi
 
+from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
 from talos_stacks.topology import KubeadmNode, Move, Node, Topology
 
-from ..resources.node import Departure, control_planes
+from ..resources.node import Departure
 from .dependencies import Dependencies
 
 
 class Takeover:
-    """Owns the departures, and what waits for what. It stands in for the ``Order`` of a cluster that is Talos's.
+    """Registers the removals of kubeadm nodes and chains all nodes. It replaces ``NodeOrder`` during a migration.
 
-    A control plane waits for all before it, a worker for the control planes and for the worker that is as far before it
-    as many change at once. A machine that joined in an earlier run does so too: its changes come in its turn.
+    A control plane waits for every node before it. A worker waits for the control planes before it, and for the worker
+    that is ``rollout.workersAtOnce`` places ahead. Nodes that joined in an earlier update keep their place.
     """
 
-    departures: list[pulumi.Resource]
-    """Those that are registered."""
+    removals: list[pulumi.Resource]
+    """The removals that are registered so far."""
 
-    def __init__(self, topology: Topology, move: Move) -> None:
-        """Register nothing yet."""
-        self._topology, self._move = topology, move
-        self._there: list[Node | KubeadmNode] = list(move.control_planes)
-        self._planes: list[pulumi.Resource] = []
-        self._workers: list[pulumi.Resource] = []
-        self.departures = []
-        self._before: dict[str, list[pulumi.Resource]] = {}
-        self._freed: dict[str, asyncio.Future[pulumi.Resource]] = {}
+    def __init__(self, topology: Topology, migration: Move) -> None:
+        self._topology, self._migration = topology, migration
+        self._etcd_members: list[Node | KubeadmNode] = list(migration.control_planes)
+        self._control_plane_steps: list[pulumi.Resource] = []  # the last step of each node so far
+        self._worker_steps: list[pulumi.Resource] = []
+        self.removals = []
+        self._dependencies: dict[str, list[pulumi.Resource]] = {}
+        self._address_freed: dict[str, asyncio.Future[pulumi.Resource]] = {}
 
     def leaving(self, node: Node) -> Sequence[pulumi.Input[pulumi.Resource]]:
-        """Return what must be done before the machine of a node is made: the departure of one that has its address.
+        """Return what the node's machine depends on: the removal of a kubeadm node with the same address.
 
-        It is registered by ``joining``, which the machines come before.
+        The result is a future, because machines are declared before `nodes_in_order` registers the removals.
         """
-        old = self._move.replaced_by(node)
+        old = self._migration.replaced_by(node)
         if old is None or old.address != node.address:
             return ()
-        self._freed[node.name] = asyncio.get_running_loop().create_future()
-        return (self._freed[node.name],)
+        self._address_freed[node.name] = asyncio.get_running_loop().create_future()
+        return (self._address_freed[node.name],)
 
-    def joining(self, options: pulumi.ResourceOptions) -> Iterator[Node]:
-        """Yield the nodes in their order. Register each, and tell ``has_joined``, before the next is taken.
-
-        ``options`` are those of each departure.
-        """
-        self._options = options
-        for node in self._move.now:
-            at_once = 1 if node.is_controlplane else self._topology.rollout.workers_at_once
-            self._before[node.name] = [*self._planes, *self._workers[: max(0, len(self._workers) - at_once + 1)]]
-            old = self._move.replaced_by(node)
+    def nodes_in_order(self, removal_options: pulumi.ResourceOptions) -> Iterator[Node]:
+        """Yield the nodes in order. The caller must register each one and call `add_apply` before taking the next."""
+        self._removal_options = removal_options
+        for node in self._migration.now:
+            batch_size = 1 if node.is_controlplane else self._topology.rollout.workers_at_once
+            workers = self._worker_steps[: max(0, len(self._worker_steps) - batch_size + 1)]
+            dependencies = self._dependencies[node.name] = [*self._control_plane_steps, *workers]
+            old = self._migration.replaced_by(node)
             if old and old.address == node.address:
-                self._before[node.name].append(self._departure(old, node, self._before[node.name]))
-                self._freed[node.name].set_result(self._before[node.name][-1])
+                dependencies.append(self._register_removal(old, node, dependencies))
+                self._address_freed[node.name].set_result(dependencies[-1])
             yield node
 
-    def has_joined(self, node: Node, applied: pulumi.Resource) -> None:
-        """Let the machine go that a node replaces, after its configuration is ``applied`` and it serves."""
-        done, old = applied, self._move.replaced_by(node)
+    def add_apply(self, node: Node, apply: pulumi.Resource) -> None:
+        """Record the node's ConfigurationApply, and register the removal of the kubeadm node that follows it."""
+        last_step, old = apply, self._migration.replaced_by(node)
         if node.is_controlplane:
-            self._there.append(node)
+            self._etcd_members.append(node)
         if old and old.address != node.address:
-            done = self._departure(old, node, [applied])
-        (self._planes if node.is_controlplane else self._workers).append(done)
+            last_step = self._register_removal(old, node, [apply])
+        (self._control_plane_steps if node.is_controlplane else self._worker_steps).append(last_step)
 
-    def release(self, node: Node, *earlier: pulumi.Resource) -> Dependencies:
-        """Return what a release depends on."""
-        return [*earlier, *self._before[node.name]]
+    def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
+        """Return the dependencies of the node's Release, which are also those of its ConfigurationApply."""
+        return [*static, *self._dependencies[node.name]]
 
-    configuration = release
+    apply_dependencies = release_dependencies
 
-    def _departure(self, old: KubeadmNode, successor: Node, after: list[pulumi.Resource]) -> Departure:
-        planes = control_planes(each for each in self._there if each != old)
-        if old in self._there:
-            self._there.remove(old)
-        options = pulumi.ResourceOptions.merge(self._options, pulumi.ResourceOptions(depends_on=after))
-        self.departures.append(departure := Departure(self._topology, old, successor, planes, options))
-        return departure
+    def _register_removal(self, old: KubeadmNode, successor: Node, after: list[pulumi.Resource]) -> Departure:
+        if old in self._etcd_members:
+            self._etcd_members.remove(old)
+        options = pulumi.ResourceOptions.merge(self._removal_options, pulumi.ResourceOptions(depends_on=after))
+        removal = Departure(self._topology, old, successor, control_plane_inputs(self._etcd_members), options)
+        self.removals.append(removal)
+        return removal

@@ -1,4 +1,4 @@
-"""A clean preflight before the first machine of a kubeadm cluster gives way: the living cluster is asked."""
+"""Require a clean preflight of the running kubeadm cluster before its first node is migrated."""
 
 import contextlib
 from collections.abc import AsyncIterator, Sequence
@@ -21,49 +21,49 @@ from talos_stacks.topology import Topology
 
 from ..plan import PROJECT, refuse
 
-NOTE = "talos-stacks.dev/preflight"
-"""Says on the namespace kube-system since when the cluster was clean: the machines that go later make it another."""
-_CLUSTER = "/api/v1/namespaces/kube-system"
+PASSED_ANNOTATION = "talos-stacks.dev/preflight"
+"""Records on the kube-system namespace when the preflight passed. It cannot be repeated on a half-migrated cluster."""
+_KUBE_SYSTEM = "/api/v1/namespaces/kube-system"
 _WAIVERS = Place(path=("kubeadm", "waivers"))
 
 
 @contextlib.asynccontextmanager
-async def passed(
-    topology: Topology, planes: Sequence[Machine], credentials: Credentials, patience: Patience
+async def require_preflight(
+    topology: Topology, control_planes: Sequence[Machine], credentials: Credentials, patience: Patience
 ) -> AsyncIterator[None]:
-    """Let a block run when nothing stands in the way of the first machine, and note it behind the block.
+    """Run the block only if the preflight passes, and record the pass once the block has succeeded.
 
-    What was noted is not asked again. Raises ``pulumi.RunError`` with everything that was found, NotReady and
-    KubernetesError.
+    A recorded pass skips the preflight. Raises ``pulumi.RunError`` with all findings, NotReady and KubernetesError.
     """
     async with patience.fleet(credentials) as fleet:
-        client = await ready_api(fleet, planes, planes[-1], patience)
-        if NOTE in ((await client.get(_CLUSTER))["metadata"].get("annotations") or {}):
+        client = await ready_api(fleet, control_planes, control_planes[-1], patience)
+        if PASSED_ANNOTATION in ((await client.get(_KUBE_SYSTEM))["metadata"].get("annotations") or {}):
             yield
             return
-        _judge(await _report(topology, client, credentials.access.token))
+        _enforce(await _run_preflight(topology, client, credentials.access.token))
         yield
-        await client.merge(_CLUSTER, {"metadata": {"annotations": {NOTE: f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}}})
+        annotations = {PASSED_ANNOTATION: f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
+        await client.merge(_KUBE_SYSTEM, {"metadata": {"annotations": annotations}})
 
 
-async def _report(topology: Topology, client: Client, token: str) -> Report:
-    plan, accepted = Plan.of(topology, datetime.now(UTC), token), topology.kubeadm.waived if topology.kubeadm else {}
+async def _run_preflight(topology: Topology, client: Client, token: str) -> Report:
+    plan, waivers = Plan.of(topology, datetime.now(UTC), token), topology.kubeadm.waived if topology.kubeadm else {}
     try:
-        return preflight([*await _living(client), *evidence(topology, PROJECT)], plan, accepted, _WAIVERS)
+        return preflight([*await _collect_objects(client), *evidence(topology, PROJECT)], plan, waivers, _WAIVERS)
     except FindingsError as error:
         raise refuse(error.lines) from None
 
 
-async def _living(client: Client) -> list[Object]:
+async def _collect_objects(client: Client) -> list[Object]:
     objects = [*from_api(await read(client, LISTS, pulumi.log.warn))]
     certificates = await https.certificates(pod.address for pod in static_pods(objects))
-    return [*objects, *(shown(*each) for each in certificates.items())]
+    return [*objects, *(shown(address, certificate) for address, certificate in certificates.items())]
 
 
-def _judge(report: Report) -> None:
-    for each in report.of(Severity.WARNING):
-        pulumi.log.warn(str(each))
+def _enforce(report: Report) -> None:
+    for warning in report.of(Severity.WARNING):
+        pulumi.log.warn(str(warning))
     for waived in report.waived:
         pulumi.log.info(str(waived))
     if not report.is_clean:
-        raise refuse(str(each) for severity in (Severity.STOP, Severity.UNKNOWN) for each in report.of(severity))
+        raise refuse(str(finding) for severity in (Severity.STOP, Severity.UNKNOWN) for finding in report.of(severity))

@@ -1,4 +1,4 @@
-"""Installer images on the machines, before the first of them changes."""
+"""Pull the installer images on all nodes before the first one is upgraded."""
 
 import asyncio
 from collections.abc import Mapping
@@ -12,37 +12,36 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import Node, Topology
 
 
-class ImageMissing(Exception):  # noqa: N818 - what a person has to mend is the stack file or a registry
-    """Machines that cannot get their installer image: nothing was changed."""
+class InstallerPullError(Exception):
+    """Some nodes cannot pull their installer image. No node was changed."""
 
 
-async def pulled(
+async def pull_installers(
     topology: Topology, schematics: Mapping[str, str], credentials: Credentials, patience: Patience
 ) -> Mapping[str, bool]:
-    """Have each machine that runs something else pull what it will be given, all at once.
+    """Pull the installer image on every node that needs an upgrade, in parallel.
 
-    Returns by name whether a machine runs what is wanted already, where not, when it has its image. Nothing is said of
-    those that do not answer. ``schematics`` are the ids by node. Raises ImageMissing, which names every machine that
-    cannot have it.
+    ``schematics`` has the schematic ID of each node. Returns for each node that responds whether it is already up to
+    date. Raises one InstallerPullError that names every node whose pull failed.
     """
-    runs_it: dict[str, bool] = {}
+    is_up_to_date: dict[str, bool] = {}
 
     async def pull(node: Node) -> str:
-        """Let one machine pull; return what is wrong."""
+        """Return the error message, or an empty string."""
         image = NodeFacts(topology, node).installer
-        wanted = (str(topology.talos_of(node)), schematics[node.name])
+        desired = (str(topology.talos_of(node)), schematics[node.name])
         try:
             client = await fleet.client(node)
-            runs_it[node.name] = ((await client.version()).tag, await client.schematic()) == wanted
+            is_up_to_date[node.name] = ((await client.version()).tag, await client.schematic()) == desired
         except TalosError as error:
             if error.code in SILENT or await in_maintenance(fleet, node):
-                return ""  # one that is away is told later
+                return ""  # The node's own gate reports it if it is still unreachable.
             return f"{label(node)}: cannot pull {image}: {error.message}"
-        if runs_it[node.name]:
+        if is_up_to_date[node.name]:
             return ""
-        waiting = f"{label(node)}: still pulling {image}"
+        progress = f"{label(node)}: still pulling {image}"
         try:
-            async with saying(patience.report, lambda waited: f"{waiting} after {waited:.0f} s"):
+            async with saying(patience.report, lambda waited: f"{progress} after {waited:.0f} s"):
                 await client.pull(image, timeout=patience.timeout)
         except TalosError as error:
             failure = await explain_failed_pull(fleet, node, image, error)
@@ -51,6 +50,7 @@ async def pulled(
 
     async with patience.fleet(credentials) as fleet:
         results = await asyncio.gather(*(pull(node) for node in topology.nodes if topology.installs(node)))
-    if lacking := [line for line in results if line]:
-        raise ImageMissing("\n".join([*lacking, "see that version and extensions exist, and the registry answers"]))
-    return runs_it
+    if errors := [error for error in results if error]:
+        hint = "check that the version and the extensions exist, and that the registry is reachable"
+        raise InstallerPullError("\n".join([*errors, hint]))
+    return is_up_to_date

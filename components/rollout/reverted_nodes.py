@@ -1,4 +1,4 @@
-"""Machines that have moved to Talos, as the state has it, and are kubeadm's again: the living cluster is asked."""
+"""Detect kubeadm nodes that the state records as migrated, but that are back in the cluster."""
 
 from collections.abc import Sequence
 
@@ -11,29 +11,30 @@ from talos_stacks.topology import KubeadmNode, Node
 
 from ..plan import refuse
 
-_LOOK = Patience(timeout=60)
-"""The control planes share the time, and a slow one must have enough of it."""
+_WAIT = Patience(timeout=60)
+"""The control planes share this timeout, and each share must be long enough for a slow one."""
+_HINT = (
+    "run `pulumi up --refresh` to record the reverted nodes and continue from there (docs/kubeadm.md, Going back); if"
+    " the machine was only powered on again, power it off and delete its Node"
+)
 
 
-async def refuse_gone_back(
-    gone: Sequence[KubeadmNode], planes: Sequence[Node | KubeadmNode], credentials: Credentials
+async def reject_reverted_nodes(
+    removed: Sequence[KubeadmNode], control_planes: Sequence[Node | KubeadmNode], credentials: Credentials
 ) -> None:
-    """Raise ``pulumi.RunError`` for each of the machines that is there again: a node is not what the state says then.
+    """Raise ``pulumi.RunError`` if any removed node has a Node again, because the state is then out of date.
 
-    Where no API is ready, nothing is known, and nothing held up.
+    If no API server is ready, the check passes.
     """
-    machines = [Machine.of(each) for each in planes]
+    machines = [Machine.of(node) for node in control_planes]
     try:
-        async with _LOOK.fleet(credentials) as fleet:
-            client = await ready_api(fleet, machines, machines[0], _LOOK)
-            there = [each for each in await nodes.nodes(client) if each.is_foreign]
+        async with _WAIT.fleet(credentials) as fleet:
+            client = await ready_api(fleet, machines, machines[0], _WAIT)
+            non_talos = [node for node in await nodes.nodes(client) if node.is_foreign]
     except (NotReady, KubernetesError):
         return
-    if back := [old for old in gone if any(each.is_at(str(old.address), old.name) for each in there)]:
-        cure = (
-            "`pulumi up --refresh` sees who went back, and goes on from there (docs/kubeadm.md, Going back); if one was"
-            " only switched on again, switch it off and delete its Node"
-        )
+    if reverted := [old for old in removed if any(node.is_at(str(old.address), old.name) for node in non_talos)]:
         raise refuse(
-            f"{old.name} ({old.address}) is kubeadm's again, and has moved by the state: {cure}" for old in back
+            f"{old.name} ({old.address}) is a kubeadm node again, but the state records it as migrated: {_HINT}"
+            for old in reverted
         )

@@ -1,258 +1,190 @@
-"""Whose turn it is to change: control planes one at a time, workers in batches, the sick before the healthy."""
+"""Schedule node updates: control planes one at a time, workers in batches, unhealthy nodes first."""
 
 import asyncio
 import contextlib
-import math
 import time
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection
 
-from talos_stacks.clients.talos import Credentials, NotReady, etcd
-from talos_stacks.clients.talos.cluster import wait_member, wait_others
-from talos_stacks.clients.talos.conditions import READY, WORKER, control_plane, unless_in_maintenance
-from talos_stacks.clients.talos.polling import Pace, Patience, not_ready, wait
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.propagation import SETTLE
-from talos_stacks.clients.talos.quorum import Step
-from talos_stacks.topology import KubeadmNode, MachineType, Node, Topology
+from talos_stacks.topology import Node, Topology
 
-Gate = Callable[[Node], Awaitable[None]]
-LOOK = Patience(timeout=5)
-"""How long is looked for what is there, such as machines that are sick."""
+from .health import HealthProbe
+from .once import Once
+from .unhealthy_first import HEAD_START, HealthSurvey
 
-LATE = 15
-"""How many seconds a healthy machine waits for a sick one to come, which may have no change of its own."""
-_FRESH = 2.0
-"""Seconds from its start in which a look at the control planes serves late workers, unless a change ends."""
+NodeStep = Callable[[Node], Awaitable[None]]
 
-
-class RolloutStopped(Exception):  # noqa: N818 - the machine that stopped the rollout has the error
-    """A machine was not changed, because another one failed."""
+_SHARED_CHECK_SECONDS = 2.0
+"""How long after its start a control plane health check is reused for more workers, unless a slot is released."""
 
 
-class Turns:
-    """Owns who changes now, and who stopped the run.
+class RolloutStopped(Exception):  # noqa: N818 - the node that stopped the rollout reports the error
+    """A node was not changed because another node failed."""
 
-    Machines that are sick at the first change of their role come before the healthy ones: their own change may be what
-    fixes them, and a healthy one would wait for them in vain. So do control planes that have not joined: every vote
-    more makes the next step safer.
+
+class RolloutScheduler:
+    """Hands out rollout slots: one for control planes, and ``rollout.workersAtOnce`` for workers.
+
+    After a node has failed, no further node gets a slot.
     """
 
-    def __init__(
-        self,
-        topology: Topology,
-        leaving: Sequence[Node | KubeadmNode],
-        credentials: Callable[[], Awaitable[Credentials]],
-        patience: Patience,
-        to_come: Collection[str],
-    ) -> None:
-        """Begin with nobody changing; ``leaving`` are control planes that retire, ``credentials`` gives os:admin.
-
-        Nodes that are still ``to_come`` in a move from kubeadm are not sick: they cannot come before their turn.
-        """
+    def __init__(self, topology: Topology, probe: HealthProbe, survey: HealthSurvey) -> None:
         self._topology = topology
-        self._leaving = leaving
-        self._present = [node for node in topology.nodes if node.name not in to_come]
-        self._credentials = credentials
-        self._patience = patience
-        self._free = {
+        self._probe = probe
+        self._survey = survey
+        self._slots = {
             "controlplane": asyncio.Semaphore(1),
             "worker": asyncio.Semaphore(topology.rollout.workers_at_once),
         }
-        self._changing: set[str] = set()
-        self._joining = 0  # control planes that wait for their turn to join
-        self._one_joins = asyncio.Event()
-        self._came = {node.name: asyncio.Event() for node in topology.nodes}
-        self._sick: dict[MachineType, asyncio.Task[frozenset[str]]] = {}
-        self._planes_up: asyncio.Task[None] | None = None
-        self._planes_fleet: contextlib.AbstractAsyncContextManager[Fleet] | None = None
-        self._planes_up_until = 0.0
-        self._workers_up: asyncio.Task[None] | None = None
-        self._stopped_by: str | None = None
+        self._holders: set[str] = set()
+        self._queued = {node.name: asyncio.Event() for node in topology.nodes}
+        self._waiting_joiners = 0  # control planes that need the slot to join
+        self._joiner_is_waiting = asyncio.Event()
+        self._shared_check: asyncio.Task[None] | None = None
+        self._shared_check_expiry = 0.0
+        self._unhealthy_workers_recovered = Once(self._wait_for_unhealthy_workers)
+        self._failed_node: str | None = None
 
-    async def begin(
+    async def acquire(
         self,
         node: Node,
-        ready: Gate | None = None,
+        prepare: NodeStep | None = None,
         *,
-        spared: Gate | None = None,
-        joins: bool = False,
-        unfinished: Collection[str] = (),
+        check_quorum: NodeStep | None = None,
+        is_joining: bool = False,
+        interrupted: Collection[str] = (),
     ) -> None:
-        """Take the turn once the others are healthy; ``ready`` then has the machine ready for its change.
+        """Acquire a slot for the node, and wait until the other nodes are healthy.
 
-        A sick control plane, unless it only ``joins``, waits for no other's health, as long as no vote is lost.
-        ``spared`` waits until etcd can spare a control plane, and gives way to one that joins. The machines that an
-        earlier run left ``unfinished`` come next after the sick: their pods may be what a budget misses.
-        Raises RolloutStopped after a machine that failed, and NotReady.
+        An unhealthy control plane does not wait for the others' health, provided that etcd keeps quorum without it.
+
+        Args:
+            node: The node to change.
+            prepare: Runs last, while the node holds the slot.
+            check_quorum: Waits until etcd can do without this control plane. A joining control plane preempts it.
+            is_joining: Whether this is the node's first config. A joining control plane always waits for the others.
+            interrupted: Nodes with an interrupted upgrade, which go right after the unhealthy ones.
+
+        Raises:
+            RolloutStopped: Another node has failed.
+            NotReady: The other nodes did not become healthy in time.
         """
-        await self.let_the_sick_go_first(node, unfinished)
-        self._came[node.name].set()  # and it queues before anybody who waits for this does
-        joins = joins and node.is_controlplane
-        await (self._take_to_join(node) if joins else self._take(node))
+        await self.wait_for_predecessors(node, interrupted)
+        self._queued[node.name].set()  # No await follows before the node is in the queue, ahead of its followers.
+        is_joining = is_joining and node.is_controlplane
+        await (self._take_slot_to_join(node) if is_joining else self._take_slot(node))
         try:
-            while not await self._others_are_healthy_first(node, spared, joins=joins):
-                self.end(node)
-                await self._take(node)
-            if ready:
-                await ready(node)
+            while not await self._wait_for_others(node, check_quorum, is_joining=is_joining):
+                self.release(node)
+                await self._take_slot(node)
+            if prepare:
+                await prepare(node)
         except BaseException:
-            self.end(node, failed=True)
+            self.release(node, failed=True)
             raise
 
-    async def finish(self, node: Node, *, ready: bool = False, reconfigured: bool = False) -> None:
-        """Give the turn back, if the machine has one, once it is healthy again. Raises NotReady.
+    async def release_when_healthy(self, node: Node, *, ready: bool = False, reconfigured: bool = False) -> None:
+        """If the node holds a slot, wait until the node is healthy and release the slot. Raises NotReady.
 
-        ``ready``: Talos has to say so too, which it does only of a Node that is ready.
-        ``reconfigured``: a configuration was just applied, and Talos may not have acted on it yet.
+        Args:
+            node: The node that has changed.
+            ready: Also wait until Talos reports the machine as ready.
+            reconfigured: A config was just applied, and Talos may not have acted on it yet.
         """
-        if node.name not in self._changing:
+        if node.name not in self._holders:
             return
         try:
             if reconfigured:
                 await asyncio.sleep(SETTLE)
-            await self._is_back(node)
+            await self._probe.wait_until_healthy(node)
             if ready:
-                await wait([(node, [READY])], await self._credentials(), patience=self._patience)
+                await self._probe.wait_until_ready(node)
         except BaseException:
-            self.end(node, failed=True)
+            self.release(node, failed=True)
             raise
-        self.end(node)
+        self.release(node)
 
-    def end(self, node: Node, *, failed: bool = False) -> None:
-        """Give the turn back as it is, if the machine has one."""
-        if node.name not in self._changing:
+    def release(self, node: Node, *, failed: bool = False) -> None:
+        """Release the node's slot, if it holds one, without a health check. ``failed`` stops the rollout."""
+        if node.name not in self._holders:
             return
-        self._changing.remove(node.name)
-        self._planes_up_until = 0.0
+        self._holders.remove(node.name)
+        self._shared_check_expiry = 0.0
         if failed:
-            self._stopped_by = self._stopped_by or node.name
-        self._free[node.machine_type].release()
+            self._failed_node = self._failed_node or node.name
+        self._slots[node.machine_type].release()
 
-    async def _take(self, node: Node) -> None:
-        """Wait for the turn. Raises RolloutStopped."""
-        await self._free[node.machine_type].acquire()
-        self._changing.add(node.name)
-        if self._stopped_by:
-            self.end(node)
-            raise RolloutStopped(f"{node.name} was left as it was, because {self._stopped_by} failed")
+    async def wait_for_predecessors(self, node: Node, interrupted: Collection[str]) -> None:
+        """Wait until the nodes that go before this one have queued for a slot, or their head start is over."""
+        for group in await self._survey.predecessors_of(node, interrupted):
+            await asyncio.gather(*map(self._wait_until_queued, group))
 
-    async def _take_to_join(self, node: Node) -> None:
-        """Have whoever only waits for the others' health give the turn back: it may be this one that is missing."""
-        self._joining += 1
-        self._one_joins.set()
+    async def _wait_until_queued(self, name: str) -> None:
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._queued[name].wait(), min(HEAD_START, self._topology.rollout.timeout))
+        self._queued[name].set()  # Each node gets only one head start.
+
+    async def _take_slot(self, node: Node) -> None:
+        await self._slots[node.machine_type].acquire()
+        self._holders.add(node.name)
+        if self._failed_node:
+            self.release(node)
+            raise RolloutStopped(f"{node.name} was not changed because {self._failed_node} failed")
+
+    async def _take_slot_to_join(self, node: Node) -> None:
+        """Preempt a holder that is waiting for cluster health, because it may need this node."""
+        self._waiting_joiners += 1
+        self._joiner_is_waiting.set()
         try:
-            await self._take(node)
+            await self._take_slot(node)
         finally:
-            self._joining -= 1
-            if not self._joining:
-                self._one_joins.clear()
+            self._waiting_joiners -= 1
+            if not self._waiting_joiners:
+                self._joiner_is_waiting.clear()
 
-    async def _others_are_healthy_first(self, node: Node, spared: Gate | None, *, joins: bool) -> bool:
-        """Wait for the others' health; False once another control plane comes to join, which may be what is missing."""
+    async def _wait_for_others(self, node: Node, check_quorum: NodeStep | None, *, is_joining: bool) -> bool:
+        """Wait until the other nodes allow the change. Return False if a joining control plane preempts the wait."""
         if not node.is_controlplane:
-            await self._worker_may_change(node)
+            await self._wait_as_worker(node)
             return True
-        if joins:
-            await self._control_planes_are_healthy(node)
+        if is_joining:
+            await self._probe.wait_for_control_planes(node)
             return True
 
-        async def may_change() -> None:
-            await self._control_plane_may_change(node)
-            if spared:
-                await spared(node)
+        async def wait_for_health() -> None:
+            await self._wait_as_control_plane(node)
+            if check_quorum:
+                await check_quorum(node)
 
-        healthy = asyncio.create_task(may_change())
-        one_joins = asyncio.create_task(self._one_joins.wait())
+        healthy = asyncio.create_task(wait_for_health())
+        preempted = asyncio.create_task(self._joiner_is_waiting.wait())
         try:
-            await asyncio.wait((healthy, one_joins), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((healthy, preempted), return_when=asyncio.FIRST_COMPLETED)
             if healthy.done():
                 await healthy
             return healthy.done()
         finally:
             healthy.cancel()
-            one_joins.cancel()
+            preempted.cancel()
 
-    async def let_the_sick_go_first(self, node: Node, unfinished: Collection[str]) -> None:
-        """Wait until those of its role that come before it have asked for their turn, or are late."""
-        sick = await self._sick_of(node.machine_type)
-        if node.name not in sick:
-            alike = {each.name for each in self._present if each.machine_type == node.machine_type} & {*unfinished}
-            await asyncio.gather(*map(self._comes, sick))
-            if node.name not in alike:
-                await asyncio.gather(*map(self._comes, alike))
-
-    def forget_sick_workers(self) -> None:
-        """Look anew before the next turn: much time may have passed since workers began to queue."""
-        self._sick.pop("worker", None)
-
-    async def _comes(self, name: str) -> None:
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._came[name].wait(), min(LATE, self._patience.timeout))
-        self._came[name].set()  # nobody is waited for twice
-
-    async def _sick_of(self, role: MachineType) -> frozenset[str]:
-        """Look once a run, before the first change of a machine of that role."""
-        if role not in self._sick:
-            machines = [node for node in self._present if node.machine_type == role]
-            self._sick[role] = asyncio.create_task(self.sick_among(machines))
-        return await asyncio.shield(self._sick[role])
-
-    async def sick_among(self, nodes: Sequence[Node]) -> frozenset[str]:
-        """Look now, and return the names of those that are not healthy.
-
-        The sick pass gates, so one that is only slow must not count: each gets one more look, without a hurry.
-        """
-        healthy = {"controlplane": control_plane(), "worker": (unless_in_maintenance(*WORKER),)}
-        wanted = [(node, healthy[node.machine_type]) for node in nodes]
-        credentials = await self._credentials()
-        late = await not_ready(wanted, credentials, patience=LOOK)
-        once = Patience(timeout=self._patience.timeout, attempts=1, pace=Pace(first=math.inf))
-        return frozenset(await not_ready([each for each in wanted if each[0].name in late], credentials, patience=once))
-
-    async def _control_plane_may_change(self, node: Node) -> None:
-        credentials, planes = await self._credentials(), self._topology.controlplanes
-        if node.name in await self._sick_of("controlplane"):
-            step, accept = Step.GOES_DOWN, self._topology.rollout.accept_quorum_loss
+    async def _wait_as_control_plane(self, node: Node) -> None:
+        if await self._survey.is_unhealthy(node):
             with contextlib.suppress(NotReady):
-                await etcd.wait_until_it_may(
-                    step, node, (*planes, *self._leaving), credentials, patience=self._patience, accept_loss=accept
-                )
+                await self._probe.wait_for_quorum(node)
                 return
-        await self._control_planes_are_healthy(node)
+        await self._probe.wait_for_control_planes(node)
 
-    async def _control_planes_are_healthy(self, node: Node) -> None:
-        credentials, planes = await self._credentials(), self._topology.controlplanes
-        await wait_others(node, planes, credentials, patience=self._patience, leaving=self._leaving)
+    async def _wait_as_worker(self, node: Node) -> None:
+        """Workers that arrive together share one check of the control planes, which takes about 60 calls."""
+        if self._shared_check is None or (self._shared_check.done() and time.monotonic() > self._shared_check_expiry):
+            self._shared_check_expiry = time.monotonic() + _SHARED_CHECK_SECONDS
+            self._shared_check = asyncio.create_task(self._probe.wait_for_control_planes(node))
+        await asyncio.shield(self._shared_check)
+        if not await self._survey.is_unhealthy(node):
+            await self._unhealthy_workers_recovered()
 
-    async def _worker_may_change(self, node: Node) -> None:
-        """Workers that come together share one look at the control planes: it takes some sixty calls."""
-        if self._planes_up is None or (self._planes_up.done() and time.monotonic() > self._planes_up_until):
-            self._planes_up_until = time.monotonic() + _FRESH
-            self._planes_up = asyncio.create_task(self._look_for_workers(node))
-        await asyncio.shield(self._planes_up)
-        if node.name not in await self._sick_of("worker"):
-            if self._workers_up is None:
-                self._workers_up = asyncio.create_task(self._sick_workers_are_up())
-            await asyncio.shield(self._workers_up)
-
-    async def _look_for_workers(self, node: Node) -> None:
-        """With one fleet for the whole run: each new one has every control plane sign an administrator's identity."""
-        credentials, planes = await self._credentials(), self._topology.controlplanes
-        self._planes_fleet = self._planes_fleet or self._patience.fleet(credentials)
-        async with self._planes_fleet as fleet:
-            await wait_others(node, planes, credentials, patience=self._patience.over(fleet), leaving=self._leaving)
-
-    async def _sick_workers_are_up(self) -> None:
-        """Once a run, before its first change of a healthy worker: none is down from an earlier run any more."""
-        sick = await self._sick_of("worker")
-        wanted = [
-            (worker, [unless_in_maintenance(*WORKER)]) for worker in self._topology.workers if worker.name in sick
-        ]
-        await wait(wanted, await self._credentials(), patience=self._patience)
-
-    async def _is_back(self, node: Node) -> None:
-        credentials, patience = await self._credentials(), self._patience
-        if node.is_controlplane:
-            await wait_member(node, self._topology.controlplanes, credentials, patience=patience, leaving=self._leaving)
-        else:
-            await wait([(node, WORKER)], credentials, patience=patience)
+    async def _wait_for_unhealthy_workers(self) -> None:
+        """Before the first healthy worker changes, make sure that no worker is still down from an earlier update."""
+        unhealthy = await self._survey.unhealthy("worker")
+        await self._probe.wait_for_workers(worker for worker in self._topology.workers if worker.name in unhealthy)

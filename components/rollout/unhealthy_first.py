@@ -1,48 +1,57 @@
-"""The machines of sick workers are registered before those of healthy ones: more memory may be what mends them.
+"""Unhealthy nodes change before the healthy nodes of their role.
 
-A healthy one waits for the sick in its gate too. But there it holds one of the engine's few steps at a time
-(`--parallel`), and enough of them would leave none for the sick: docs/adr/0002.
+The change may be what repairs the node, and a healthy node would wait for it in vain. A control plane that has not
+joined counts as unhealthy, because each additional vote makes the next step safer.
 """
 
-import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
-import pulumi
+from talos_stacks.topology import MachineType, Node
 
-from talos_stacks.topology import Node
+from .health import HealthProbe
+from .once import Once
 
-from ..nodes.base import ProvisionedNode
-from .hooks import Rollout
-from .scheduler import LATE
+HEAD_START = 15
+"""Seconds that a node waits for its predecessors. The limit is needed because they may have no change to make."""
 
 
-class SickFirst:
-    """Owns the one look at the workers that this takes. A preview asks no machine."""
+def predecessors(name: str, unhealthy: frozenset[str], interrupted: frozenset[str]) -> list[frozenset[str]]:
+    """Return the groups of nodes that go before the named node, in order. All nodes have the same role.
 
-    def __init__(self, rollout: Rollout, recorded: Collection[str]) -> None:
-        """``recorded`` are the nodes whose machines the platform has made already, and may change."""
-        self._rollout = rollout
-        self._recorded = recorded
-        self._machines: Mapping[str, ProvisionedNode] = {}
-        self._workers: list[Node] = []
-        self._sick: asyncio.Task[frozenset[str]] | None = None
-
-    def machines_are(self, machines: Mapping[str, ProvisionedNode]) -> None:
-        """Name what is waited for, by node."""
-        self._machines = machines
-
-    def before(self, node: Node) -> pulumi.Input[Sequence[pulumi.Resource]]:
-        """Return what a machine depends on: nothing, and for a healthy worker that is known after the sick only."""
-        if pulumi.runtime.is_dry_run() or node.is_controlplane or node.name not in self._recorded:
-            return []
-        self._workers.append(node)
-        return pulumi.Output.from_input(self._after_the_sick(node))
-
-    async def _after_the_sick(self, node: Node) -> Sequence[pulumi.Resource]:
-        self._sick = self._sick or asyncio.create_task(self._rollout.sick_among(self._workers))
-        sick = await asyncio.shield(self._sick)
-        if node.name not in sick:
-            made = (each.urn.future() for name in sick for each in self._machines[name].resources)
-            # A head start is enough; a longer wait could be for a drain that needs the others' change.
-            await asyncio.wait([asyncio.gather(*made, return_exceptions=True)], timeout=LATE)
+    Nodes with an ``interrupted`` upgrade follow the unhealthy ones. They are already drained, so their pods may be the
+    ones that a disruption budget is missing.
+    """
+    if name in unhealthy:
         return []
+    return [unhealthy] if name in interrupted else [unhealthy, interrupted]
+
+
+class HealthSurvey:
+    """Caches which nodes are unhealthy. It probes the nodes of a role when that role is first needed."""
+
+    def __init__(self, probe: HealthProbe, nodes: Iterable[Node]) -> None:
+        self._probe = probe
+        self._nodes = tuple(nodes)
+        self._results: dict[MachineType, Once[frozenset[str]]] = {}
+
+    async def unhealthy(self, role: MachineType) -> frozenset[str]:
+        """Return the names of the unhealthy nodes of a role."""
+        if role not in self._results:
+            self._results[role] = Once(lambda: self._probe.find_unhealthy(self._nodes_of(role)))
+        return await self._results[role]()
+
+    async def is_unhealthy(self, node: Node) -> bool:
+        """Return whether the node was unhealthy when its role was probed."""
+        return node.name in await self.unhealthy(node.machine_type)
+
+    async def predecessors_of(self, node: Node, interrupted: Collection[str] = ()) -> list[frozenset[str]]:
+        """Return the groups of nodes that go before this one. ``interrupted`` may name nodes of any role."""
+        peers = frozenset(peer.name for peer in self._nodes_of(node.machine_type))
+        return predecessors(node.name, await self.unhealthy(node.machine_type), peers.intersection(interrupted))
+
+    def refresh(self, role: MachineType) -> None:
+        """Discard the result for a role, so that the next query probes its nodes again."""
+        self._results.pop(role, None)
+
+    def _nodes_of(self, role: MachineType) -> Sequence[Node]:
+        return [node for node in self._nodes if node.machine_type == role]

@@ -1,7 +1,7 @@
-"""What is done once, before the first machine of a run is upgraded: images, quorum, disruption budgets, a snapshot."""
+"""Prepare a Talos upgrade: pull the images, check quorum and disruption budgets, and take an etcd snapshot."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 import pulumi
 
@@ -11,104 +11,105 @@ from talos_stacks.clients.talos.quorum import Step
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
-from .etcd_backup import keep_snapshot
-from .prepull import pulled
+from .etcd_backup import back_up_etcd
+from .health import GetCredentials
+from .once import Once
+from .prepull import pull_installers
 
 
-class BeforeUpgrade:
-    """Each failure stops the run before anything is changed."""
+class UpgradePreflight:
+    """Runs once per update, before the first node is upgraded. A failure stops the update before any node changes."""
 
     def __init__(
         self,
         topology: Topology,
-        planes: Sequence[Node | KubeadmNode],
+        control_planes: Sequence[Node | KubeadmNode],
         schematics: Mapping[str, str],
-        credentials: Callable[[], Awaitable[Credentials]],
+        credentials: GetCredentials,
         patience: Patience,
     ) -> None:
-        """Ask nobody yet; ``planes`` are all control planes, those that retire too, ``schematics`` the ids by node."""
+        """``control_planes`` includes those that are leaving. ``schematics`` has the schematic ID of each node."""
         self._topology = topology
-        self._planes = planes
+        self._control_planes = control_planes
         self._schematics = schematics
         self._credentials = credentials
         self._patience = patience
-        self._done: asyncio.Task[list[str]] | None = None
-        self._half_way: asyncio.Task[list[str]] | None = None
+        self._result = Once(self._run)
+        self._interrupted = Once(self._find_interrupted)
 
-    async def done(self) -> list[str]:
-        """Return the nodes that an earlier run left half way. Raises ImageMissing, NotReady and SnapshotError."""
-        if self._done is None:
-            self._done = asyncio.create_task(self._do())
-        return await asyncio.shield(self._done)
+    async def run(self) -> list[str]:
+        """Run the preflight, and return the nodes with an interrupted upgrade.
 
-    async def half_way(self) -> list[str]:
-        """Return the same nodes, and do nothing else."""
-        if self._half_way is None:
-            self._half_way = asyncio.create_task(self._look())
-        return await asyncio.shield(self._half_way)
+        Raises InstallerPullError, NotReady and SnapshotError.
+        """
+        return await self._result()
 
-    async def _look(self) -> list[str]:
-        from talos_stacks.lifecycle.talos_upgrade.interrupted import unfinished  # a preview asks no machine
+    async def interrupted(self) -> list[str]:
+        """Return the nodes with an interrupted upgrade, without running the preflight."""
+        return await self._interrupted()
 
-        planes = [Machine.of(plane) for plane in self._topology.controlplanes]
-        found = await unfinished(planes, await self._credentials())
-        return [node.name for node in (*self._topology.nodes, *self._topology.retiring) if str(node.address) in found]
+    async def _find_interrupted(self) -> list[str]:
+        from talos_stacks.lifecycle.talos_upgrade.interrupted import unfinished  # not needed in a preview
 
-    async def _do(self) -> list[str]:
+        topology = self._topology
+        addresses = await unfinished([Machine.of(node) for node in topology.controlplanes], await self._credentials())
+        return [node.name for node in (*topology.nodes, *topology.retiring) if str(node.address) in addresses]
+
+    async def _run(self) -> list[str]:
         topology, credentials = self._topology, await self._credentials()
-        runs_it = await pulled(topology, self._schematics, credentials, self._patience)
-        changing = [node for node in topology.nodes if runs_it.get(node.name) is False]
-        if not changing:
+        is_up_to_date = await pull_installers(topology, self._schematics, credentials, self._patience)
+        outdated = [node for node in topology.nodes if is_up_to_date.get(node.name) is False]
+        if not outdated:
             return []
-        planes = [node for node in changing if node.is_controlplane]
-        await self._one_may_go_down(planes, credentials)
-        half_way = await self.half_way()
-        if half_way:  # their pods would use the budgets up
-            pulumi.log.info("an earlier run has left a Node cordoned, so budgets are asked by each drain alone")
+        control_planes = [node for node in outdated if node.is_controlplane]
+        await self._wait_until_one_can_reboot(control_planes, credentials)
+        interrupted = await self.interrupted()
+        if interrupted:  # The pods evicted from these nodes may have used up the budgets.
+            pulumi.log.info("an earlier update left a Node cordoned, so only the drains check disruption budgets")
         else:
-            await self._pods_may_go([Machine.of(node) for node in changing], credentials)
-        if planes:
-            await keep_snapshot(topology, topology.controlplanes, credentials, self._patience, before="upgrade")
-        return half_way
+            await self._wait_for_disruption_budgets([Machine.of(node) for node in outdated], credentials)
+        if control_planes:
+            await back_up_etcd(topology, topology.controlplanes, credentials, self._patience, before="upgrade")
+        return interrupted
 
-    async def _one_may_go_down(self, planes: Sequence[Node], credentials: Credentials) -> None:
-        """Wait until etcd can spare one of them; the others are asked in their turn. Raises NotReady."""
-        accept, refusals = self._topology.rollout.accept_quorum_loss, []
-        waits = [
+    async def _wait_until_one_can_reboot(self, nodes: Sequence[Node], credentials: Credentials) -> None:
+        """Wait until any of the control planes passes the quorum check. Each is checked again before its reboot."""
+        accept_loss, errors = self._topology.rollout.accept_quorum_loss, []
+        members, patience = self._control_planes, self._patience
+        checks = [
             asyncio.create_task(
                 etcd.wait_until_it_may(
-                    Step.GOES_DOWN, plane, self._planes, credentials, patience=self._patience, accept_loss=accept
+                    Step.GOES_DOWN, node, members, credentials, patience=patience, accept_loss=accept_loss
                 )
             )
-            for plane in planes
+            for node in nodes
         ]
         try:
-            for done in asyncio.as_completed(waits):
+            for check in asyncio.as_completed(checks):
                 try:
-                    await done
+                    await check
                     return
                 except NotReady as error:
-                    refusals.append(error)
+                    errors.append(error)
         finally:
-            for task in waits:
+            for task in checks:
                 task.cancel()
-            await asyncio.gather(*waits, return_exceptions=True)
-        if refusals:
-            raise refusals[0]
+            await asyncio.gather(*checks, return_exceptions=True)
+        if errors:
+            raise errors[0]
 
-    async def _pods_may_go(self, emptied: list[Machine], credentials: Credentials) -> None:
+    async def _wait_for_disruption_budgets(self, nodes: list[Machine], credentials: Credentials) -> None:
         drain = self._topology.rollout.drain
         if not drain.timeout:
             return
-        from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import (
-            wait_until_pods_may_go,  # a preview asks no machine
-        )
+        # not needed in a preview
+        from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_until_pods_may_go
 
-        planes = [Machine.of(plane) for plane in self._topology.controlplanes]
+        control_planes = [Machine.of(node) for node in self._topology.controlplanes]
         patience = Patience(timeout=drain.timeout, report=self._patience.report)
         try:
-            await wait_until_pods_may_go(emptied, planes, credentials, patience)
+            await wait_until_pods_may_go(nodes, control_planes, credentials, patience)
         except NotReady as error:
             if drain.on_timeout == "stop":
                 raise
-            pulumi.log.warn(f"{error}; going on, as the stack file says")
+            pulumi.log.warn(f"{error}; continuing, because rollout.drain.onTimeout is continue")

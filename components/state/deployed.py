@@ -1,6 +1,5 @@
-"""What the state has on record of a cluster, read before a run registers or changes anything: docs/adr/0021."""
+"""The deployed cluster according to the Pulumi state, read before an update registers anything. See docs/adr/0021."""
 
-import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -14,242 +13,235 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.machinery.secrets import encoded
+from talos_stacks.pulumi_state import resource_kind, reveal, urn_name
 from talos_stacks.topology import Node
 
-SECRET = "4dabf18193072939515e22adb298388d"  # noqa: S105 - the key that marks a secret in a state
-TAKEN_OVER = "kubeadm"
-"""What is on record in place of a bootstrap where the cluster was kubeadm's."""
+MIGRATED = "kubeadm"
+"""The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
 _ROLE = re.compile(r"^machine:\n    type: (\S+)$", re.MULTILINE)
 
 
-def _image(section: str, kind: str) -> re.Pattern[str]:
-    """Find the image of a part, which is a section or, from contract 1.14 on, a document."""
+def _image_pattern(section: str, kind: str) -> re.Pattern[str]:
+    """Match a component's image in its v1alpha1 section or, from contract 1.14 on, in its own document.
+
+    The pattern relies on the provider's formatting. Parsing every config as YAML would add a second to a preview.
+    """
     in_section = rf"^    {section}:\n(?: {{8}}.*\n)*? {{8}}image: (\S+)$"
     in_document = rf"^kind: {kind}\n(?:(?!---).*\n)*? *image: (\S+)$"
     return re.compile(f"{in_section}|{in_document}", re.MULTILINE)
 
 
-_INSTALLER = _image("install", "UnattendedInstallConfig")
-_KUBELET = _image("kubelet", "KubeletConfig")
+_INSTALLER = _image_pattern("install", "UnattendedInstallConfig")
+_KUBELET = _image_pattern("kubelet", "KubeletConfig")
 _KUBERNETES = {
-    "kube-apiserver": _image("apiServer", "KubeAPIServerConfig"),
-    "kube-controller-manager": _image("controllerManager", "KubeControllerManagerConfig"),
-    "kube-scheduler": _image("scheduler", "KubeSchedulerConfig"),
-    "kube-proxy": _image("proxy", "KubeProxyConfig"),
+    "kube-apiserver": _image_pattern("apiServer", "KubeAPIServerConfig"),
+    "kube-controller-manager": _image_pattern("controllerManager", "KubeControllerManagerConfig"),
+    "kube-scheduler": _image_pattern("scheduler", "KubeSchedulerConfig"),
+    "kube-proxy": _image_pattern("proxy", "KubeProxyConfig"),
     "kubelet": _KUBELET,
 }
 
 
 @dataclass(frozen=True)
-class Images:
-    """The images that a machine configuration names; empty where it names none."""
+class ConfigImages:
+    """The installer and kubelet images of a machine config. An image that is not set is an empty string."""
 
     installer: str
     kubelet: str
 
     @classmethod
-    def of(cls, text: str) -> "Images":
-        """Read them as the provider writes them: reading the whole YAML would take a preview a second."""
-        return cls(_first(_INSTALLER, text), _first(_KUBELET, text))
+    def of(cls, config: str) -> "ConfigImages":
+        """Read the images from a config that the Talos provider has formatted."""
+        return cls(_search(_INSTALLER, config), _search(_KUBELET, config))
 
 
-def kubernetes_images(text: str) -> dict[str, str]:
-    """Return the image of each component of Kubernetes by its name, read likewise."""
-    found = {name: _first(pattern, text) for name, pattern in _KUBERNETES.items()}
-    return {name: image for name, image in found.items() if image}
+def kubernetes_images(config: str) -> dict[str, str]:
+    """Return the image of each Kubernetes component in a config that the Talos provider has formatted."""
+    return {name: image for name, pattern in _KUBERNETES.items() if (image := _search(pattern, config))}
 
 
 @dataclass(frozen=True)
-class Applied:
-    """A node whose configuration was applied."""
+class AppliedConfig:
+    """The ConfigurationApply resource of a node."""
 
     urn: str
     address: str
     text: str = field(repr=False)
-    """The configuration, with its secrets."""
+    """The machine config, including its secrets."""
     timeout: str = ""
-    """How long the provider may take to apply it."""
+    """The provider's timeout for an update."""
     mode: str = "auto"
     """The provider's apply mode."""
 
     @property
     def name(self) -> str:
         """The node's name in the stack file."""
-        return _name(self.urn)
+        return urn_name(self.urn)
 
     @property
     def is_controlplane(self) -> bool:
-        """Whether the machine was configured as a control plane."""
-        return _first(_ROLE, self.text) == "controlplane"
+        """Whether the node was configured as a control plane."""
+        return _search(_ROLE, self.text) == "controlplane"
 
     @cached_property
     def configuration(self) -> Configuration:
-        """The configuration, read as a whole: to be asked of few nodes."""
+        """The parsed config. Parsing is slow, so use it for few nodes only."""
         return parse_configuration(self.text)
 
     @property
     def cluster_name(self) -> str:
-        """The name of the cluster that the machine was configured for."""
+        """The cluster name in the config."""
         return self.configuration.cluster_name
 
     @property
-    def authorities(self) -> frozenset[str]:
-        """The certificates of the CAs of Talos and of Kubernetes, as the configuration has them."""
+    def ca_certificates(self) -> frozenset[str]:
+        """The base64-encoded Talos and Kubernetes CA certificates."""
         return frozenset(encoded(self.configuration.key_pair(part, "ca").crt) for part in ("machine", "cluster"))
 
     @property
-    def images(self) -> Images:
-        """The images of its configuration."""
-        return Images.of(self.text)
+    def images(self) -> ConfigImages:
+        """The installer and kubelet images in the config."""
+        return ConfigImages.of(self.text)
 
-    def differs_by_installer_only(self, text: str) -> bool:
-        """Whether another configuration names another installer, and is otherwise the same byte for byte."""
-        old, new = self.images.installer, Images.of(text).installer
-        return old != new and self.text.replace(old, new, 1) == text
+    def differs_by_installer_only(self, config: str) -> bool:
+        """Return whether another config has a different installer image, and is otherwise identical byte for byte."""
+        old, new = self.images.installer, ConfigImages.of(config).installer
+        return old != new and self.text.replace(old, new, 1) == config
 
 
 @dataclass(frozen=True)
-class Running:
-    """What a machine runs, as the last upgrade left it or a refresh saw it."""
+class InstalledTalos:
+    """A node's Talos version and schematic ID."""
 
     version: str
     schematic: str
 
     @classmethod
-    def wanted(cls, plan: Plan, node: Node) -> "Running":
-        """Take what the stack file asks of a node."""
+    def desired(cls, plan: Plan, node: Node) -> "InstalledTalos":
+        """Return what the stack file specifies for a node."""
         return cls(str(plan.topology.talos_of(node)), plan.schematics[node.name].id)
 
 
 @dataclass
 class Record:
-    """What the last run left: empty for a new cluster.
+    """The cluster as the last update or refresh left it. It is empty for a new cluster.
 
-    The engine hands it over as the state of `BringUp` and its children: `read` is a state migration of that component.
+    `read` fills it from the state of ``BringUp`` and its children. Node names are the keys of all mappings and sets,
+    except for the rotation counters.
     """
 
-    nodes: dict[str, Applied] = field(default_factory=dict)
-    """By name."""
-    releases: dict[str, Running] = field(default_factory=dict)
-    """By name: of machines that this project's own provider knows."""
+    nodes: dict[str, AppliedConfig] = field(default_factory=dict)
+    releases: dict[str, InstalledTalos] = field(default_factory=dict)
+    """The installed Talos of each node that has a Release."""
     kubernetes: dict[str, dict[str, str]] = field(default_factory=dict)
-    """By name: the images of the components of Kubernetes, as the last run left them or a refresh saw them."""
+    """The image of each Kubernetes component on each node."""
     memberships: set[str] = field(default_factory=set)
-    """The names of machines that are drained and reset when they leave."""
-    ended: set[str] = field(default_factory=set)
-    """The names of those that a refresh saw reset, or back with kubeadm: they join again as new machines."""
+    """The nodes with a Membership, which are drained and reset when they are removed."""
+    reset_nodes: set[str] = field(default_factory=set)
+    """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
     departures: set[str] = field(default_factory=set)
-    """The names of machines of a kubeadm cluster that have gone, and that no refresh saw back."""
-    kubeadm: set[str] = field(default_factory=set)
-    """The names of the control planes of a kubeadm cluster that the last run knew, also of those that have gone."""
+    """The kubeadm nodes that were removed, and that no refresh found back in the cluster."""
+    kubeadm_control_planes: set[str] = field(default_factory=set)
+    """The kubeadm control planes that the last update knew of, including those that were removed."""
     lives: bool = False
-    """Whether etcd was bootstrapped: `BringUp` remembers it when the node of the bootstrap is retired."""
-    taken_over: bool = False
-    """Whether the cluster was kubeadm's, and never had a bootstrap of this program's."""
+    """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
+    is_migrated: bool = False
+    """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
     contract: str = ""
-    """The Talos version contract that the configurations were made with; empty before it was recorded."""
+    """The Talos version contract of the configs. Empty if the state predates this output."""
     recover_from: str = ""
-    """The snapshot that the stack file named in the last run."""
+    """The value of ``bootstrap.recoverFrom`` in the last update."""
     import_from: str = ""
-    """The secrets.yaml that the stack file named in the last run."""
+    """The value of ``secrets.importFrom`` in the last update."""
     architecture: str = ""
-    """What the machines were installed for; empty before it was recorded."""
-    bootstrapped: str = ""
-    """The address of the machine that etcd was started on."""
+    """The architecture that the nodes were installed for. Empty if the state predates this output."""
+    bootstrap_address: str = ""
+    """The address of the node on which etcd was bootstrapped."""
     kubeconfig: tuple[str, str] | None = None
-    """The URN of the kubeconfig and the URL of the API in it."""
+    """The URN of the kubeconfig resource, and the API server URL in it."""
     rotations: dict[str, int] = field(default_factory=dict)
-    """How often which secret was rotated, by its name in the stack file, as soon as there is a new one."""
+    """For each key of ``secrets.rotations``, how many new secrets were generated."""
     rotated: dict[str, int] = field(default_factory=dict)
-    """The same of those that all machines have."""
+    """For each key of ``secrets.rotations``, how many new secrets have reached all nodes."""
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
-        """Take what the engine has on record, and change nothing."""
+        """Read the state. This is a state migration that changes nothing."""
         for resource in args.old_state:
-            inputs, outputs = resource.get("inputs") or {}, resource.get("outputs") or {}
-            match resource["type"].rpartition(":")[2]:
+            urn, inputs, outputs = resource["urn"], resource.get("inputs") or {}, resource.get("outputs") or {}
+            name = urn_name(urn)
+            match resource_kind(resource):
                 case "ConfigurationApply":
-                    text = _plain(inputs.get("machineConfigurationInput"))
-                    timeout = _plain((inputs.get("timeouts") or {}).get("update"))
-                    mode = _plain(inputs.get("applyMode")) or "auto"
-                    name, address = _name(resource["urn"]), _plain(inputs.get("node"))
-                    self.nodes[name] = Applied(resource["urn"], address, text, timeout, mode)
+                    config = _string(inputs.get("machineConfigurationInput"))
+                    timeout = _string((inputs.get("timeouts") or {}).get("update"))
+                    mode = _string(inputs.get("applyMode")) or "auto"
+                    self.nodes[name] = AppliedConfig(urn, _string(inputs.get("node")), config, timeout, mode)
                 case "Release":
-                    running = Running(_plain(outputs.get("version")), _plain(outputs.get("schematic")))
-                    self.releases[_name(resource["urn"])] = running
+                    version, schematic = _string(outputs.get("version")), _string(outputs.get("schematic"))
+                    self.releases[name] = InstalledTalos(version, schematic)
                 case "Kubernetes":
-                    # A node that joined later is in the inputs alone.
-                    for each in (*(inputs.get("nodes") or ()), *(outputs.get("nodes") or ())):
-                        self.kubernetes[each["node"]] = each["images"]
+                    # A node that joined after the last upgrade is only in the inputs.
+                    for node in (*(inputs.get("nodes") or ()), *(outputs.get("nodes") or ())):
+                        self.kubernetes[node["node"]] = node["images"]
                 case "Membership" | "Departure" as kind:
-                    name = _name(resource["urn"])
                     if kind == "Membership":
                         self.memberships.add(name)
-                        self.ended |= {name} if outputs.get("stage") else set()
+                        self.reset_nodes |= {name} if outputs.get("stage") else set()
                     elif not outputs.get(BACK):
                         self.departures.add(name)
-                    planes = inputs.get("controlPlanes") or ()
-                    self.kubeadm |= {each["node"] for each in planes if each.get("kubeadm")}
+                    control_planes = inputs.get("controlPlanes") or ()
+                    self.kubeadm_control_planes |= {node["node"] for node in control_planes if node.get("kubeadm")}
                 case kind:
-                    self._read_of_cluster(kind, resource["urn"], inputs, outputs)
+                    self._read_cluster_resource(kind, urn, inputs, outputs)
 
-    def _read_of_cluster(self, kind: str, urn: str, inputs: Mapping[str, Any], outputs: Mapping[str, Any]) -> None:
-        """Take what there is once."""
+    def _read_cluster_resource(
+        self, kind: str, urn: str, inputs: Mapping[str, Any], outputs: Mapping[str, Any]
+    ) -> None:
         match kind:
             case "BringUp":
                 self.contract = outputs.get("contract", "")
                 self.lives |= "bootstrap" in outputs
-                self.taken_over = outputs.get("bootstrap") == TAKEN_OVER
+                self.is_migrated = outputs.get("bootstrap") == MIGRATED
                 self.recover_from = outputs.get("recoverFrom", "")
                 self.import_from = outputs.get("importFrom", "")
                 self.architecture = outputs.get("architecture", "")
             case "RotatedSecrets":
-                self.rotations = _counts(inputs)
+                self.rotations = _rotation_counts(inputs)
             case "Rotation":
-                self.rotated = _counts(outputs)
+                self.rotated = _rotation_counts(outputs)
             case "Bootstrap":
                 self.lives = True
-                self.bootstrapped = _plain(inputs.get("node"))
+                self.bootstrap_address = _string(inputs.get("node"))
             case "Kubeconfig":
-                self.kubeconfig = (urn, _host(outputs))
+                client = reveal(outputs.get("kubernetesClientConfiguration")) or {}
+                self.kubeconfig = (urn, _string(client.get("host")))
 
     @property
-    def authorities(self) -> frozenset[str]:
-        """The CAs of the cluster, as its configurations have them."""
-        return next((node.authorities for node in self.nodes.values()), frozenset())
+    def ca_certificates(self) -> frozenset[str]:
+        """The base64-encoded Talos and Kubernetes CA certificates of the cluster."""
+        return next((node.ca_certificates for node in self.nodes.values()), frozenset())
 
     @property
     def joined(self) -> frozenset[str]:
-        """The names of nodes that are in the cluster, as far as a refresh did not see them reset."""
-        return frozenset(self.nodes.keys() - self.ended)
+        """The nodes that are configured, and that no refresh found reset."""
+        return frozenset(self.nodes.keys() - self.reset_nodes)
 
-    def runs(self, name: str) -> dict[str, str]:
-        """Return the images of Kubernetes that a node has; empty for one that is not there yet."""
+    def kubernetes_images_of(self, name: str) -> dict[str, str]:
+        """Return the image of each Kubernetes component on a node. It is empty for a new node."""
         if name not in self.nodes:
             return {}
         return self.kubernetes.get(name) or kubernetes_images(self.nodes[name].text)
 
 
-def _counts(values: Mapping[str, Any]) -> dict[str, int]:
-    return {kind: int(values[kind]) for kind in KINDS if kind in values}
+def _rotation_counts(properties: Mapping[str, Any]) -> dict[str, int]:
+    return {kind: int(properties[kind]) for kind in KINDS if kind in properties}
 
 
-def _host(outputs: Mapping[str, Any]) -> str:
-    client = outputs.get("kubernetesClientConfiguration") or {}
-    return _plain(client.get("host")) if SECRET not in client else str(json.loads(client["plaintext"]).get("host", ""))
+def _string(value: Any) -> str:
+    """Return a string property that may be a secret, or an empty string if it has no value."""
+    revealed = reveal(value)
+    return revealed if isinstance(revealed, str) else ""
 
 
-def _plain(value: Any) -> str:
-    """Return a text that may be marked as a secret; nothing where it was not known."""
-    if isinstance(value, dict) and SECRET in value:
-        value = json.loads(value["plaintext"])
-    return value if isinstance(value, str) else ""
-
-
-def _name(urn: str) -> str:
-    return urn.rpartition("::")[2]
-
-
-def _first(pattern: re.Pattern[str], text: str) -> str:
-    found = pattern.search(text)
-    return found[found.lastindex or 1].strip("'\"") if found else ""
+def _search(pattern: re.Pattern[str], text: str) -> str:
+    match = pattern.search(text)
+    return match[match.lastindex or 1].strip("'\"") if match else ""

@@ -1,27 +1,25 @@
-"""Where machines are reached from here. Another way to a machine is no change of it: docs/adr/0047."""
+"""Update the node endpoints in the state, so that a new port forward does not cause a diff. See docs/adr/0047."""
 
 import os
-from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.talos import address_map as ways
-from talos_stacks.clients.talos.client import PORT
+from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import served_at
 from talos_stacks.findings import Finding
-from talos_stacks.topology import Topology
-from talos_stacks.topology import port_forwards as door
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.pulumi_state import Resource
+from talos_stacks.topology import Topology, port_forwards
 from talos_stacks.topology.runner_proxy import proxy_conflict
 from talos_stacks.topology.state_check import ONLY_STATE
 
-_CALLED = ("talos:machine/configurationApply:ConfigurationApply", "talos:cluster/kubeconfig:Kubeconfig")
-"""Resources whose provider is told where the machine is."""
+_TYPES_WITH_ENDPOINT = ("talos:machine/configurationApply:ConfigurationApply", "talos:cluster/kubeconfig:Kubeconfig")
 
 
-def calls_machines() -> bool:
-    """Tell whether this run is an update that goes beyond the state migrations."""
+def _contacts_nodes() -> bool:
+    """Return whether this is an update that goes beyond the state migrations."""
     return not (pulumi.runtime.is_dry_run() or os.environ.get(ONLY_STATE))
 
 
@@ -31,55 +29,58 @@ def check_proxy(topology: Topology) -> list[str]:
     if conflict is None:
         return []
     message = "; ".join(conflict)
-    if calls_machines():
+    if _contacts_nodes():
         return [message]
     pulumi.log.warn(f"an update from this environment is rejected: {message}")
     return []
 
 
 def found_by_nobody(topology: Topology) -> list[str]:
-    """Return a fault where this update would reach no machine: the ports are opened for it, and nobody does that."""
-    if topology.platform.door != "during-up" or os.environ.get(door.KEPT) or not calls_machines():
+    """Return an error if the gateway ports must be opened for this update, but it was started with plain Pulumi."""
+    if topology.platform.door != "during-up" or os.environ.get(port_forwards.KEPT) or not _contacts_nodes():
         return []
-    stack = pulumi.get_stack()
-    message = "leads to no machine in this run, as `pulumi` alone neither opens the ports nor shuts them"
-    cure = f"run `make up STACK={stack}`, or `.venv/bin/talos-stacks-pulumi` in place of `pulumi`"
-    return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, cure))]
+    message = "leaves the nodes unreachable: plain `pulumi` does not open and close the gateway ports"
+    hint = f"run `make up STACK={pulumi.get_stack()}`, or use `.venv/bin/talos-stacks-pulumi` instead of `pulumi`"
+    return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, hint))]
 
 
 class Ways:
-    """Finds the ways with the state of the last run: a state migration of ``Cluster``."""
+    """Sets up the address mapping of this process, and writes it to the state in a state migration of ``Cluster``."""
 
     def __init__(self, topology: Topology) -> None:
-        """Go by what the stack file says."""
         self._topology = topology
         self.has_migrated = False
-        ways.use(door.ways(topology))
+        address_map.use(port_forwards.ways(topology))
 
     def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
-        """Find machines on record too, which may have to leave, and let the state have the way to each as it is now."""
-        nodes = {ip_address(each["inputs"]["node"]) for each in args.old_state if each["type"] in _CALLED}
-        ways.use(door.ways(self._topology, nodes))
-        state = [_reached(each) if each["type"] in _CALLED else each for each in args.old_state]
-        self.has_migrated = state != args.old_state
+        """Update the endpoints in the state. Nodes that are only in the state are mapped too, for their removal."""
+        resources = args.old_state
+        addresses = {ip_address(resource["inputs"]["node"]) for resource in resources if _has_endpoint(resource)}
+        address_map.use(port_forwards.ways(self._topology, addresses))
+        state = [_with_current_endpoint(resource) if _has_endpoint(resource) else resource for resource in resources]
+        self.has_migrated = state != resources
         return pulumi.StateMigrationResult(state) if self.has_migrated else None
 
-    def kubeconfig(self, text: pulumi.Output[str]) -> pulumi.Output[str]:
-        """Return a kubeconfig that finds the API from here."""
+    def kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
+        """Return the kubeconfig with a server URL that is reachable from this host."""
         endpoint = self._topology.endpoint
-        if not ways.known(endpoint.host, endpoint.port):
-            return text
-        return text.apply(lambda known: served_at(known, ways.url(endpoint.host, endpoint.port)))
+        if not address_map.known(endpoint.host, endpoint.port):
+            return kubeconfig
+        return kubeconfig.apply(lambda text: served_at(text, address_map.url(endpoint.host, endpoint.port)))
 
 
-def way_to(address: str) -> str | None:
-    """Return what the Talos provider takes for the endpoint of a machine, None for its own address."""
-    return ways.known(address, PORT)
+def talos_endpoint(address: str) -> str | None:
+    """Return the Talos provider's ``endpoint`` for a node, or None if the node is reached at its own address."""
+    return address_map.known(address, TALOS_API_PORT)
 
 
-def _reached(resource: Mapping[str, Any]) -> dict[str, Any]:
-    node = resource["inputs"]["node"]
-    way = way_to(node)
+def _has_endpoint(resource: Resource) -> bool:
+    return resource["type"] in _TYPES_WITH_ENDPOINT
+
+
+def _with_current_endpoint(resource: Resource) -> dict[str, Any]:
+    address = resource["inputs"]["node"]
+    endpoint = talos_endpoint(address)
     inputs = {name: value for name, value in resource["inputs"].items() if name != "endpoint"}
-    outputs = {**(resource.get("outputs") or {}), "endpoint": way or node}
-    return {**resource, "inputs": {**inputs, **({"endpoint": way} if way else {})}, "outputs": outputs}
+    outputs = {**(resource.get("outputs") or {}), "endpoint": endpoint or address}
+    return {**resource, "inputs": {**inputs, **({"endpoint": endpoint} if endpoint else {})}, "outputs": outputs}

@@ -1,8 +1,6 @@
 """`talos-stacks reset NODE`: remove a node from the cluster and return it to maintenance mode."""
 
 import argparse
-from collections.abc import Iterable
-from typing import Any
 
 from talos_stacks.cli.cluster_context import answered, living
 from talos_stacks.cli.confirm import confirm, yes_option
@@ -10,10 +8,10 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
 from talos_stacks.cli.terminal import say, tell
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import end
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Remove a node from the cluster and reset it, as when it retires. The node is drained within its
 PodDisruptionBudgets. A control plane leaves etcd if the others keep quorum. The system partitions are
@@ -73,22 +71,4 @@ def node_of(topology: Topology, name: str) -> Node:
 
 def membership_of(topology: Topology, node: Node, labels: tuple[str, ...]) -> Membership:
     """Return the inputs for removing a node. ``labels`` are the system partitions to wipe."""
-    migration = topology.move
-    control_planes: list[Node | KubeadmNode] = [
-        *topology.controlplanes,
-        *(migration.control_planes if migration else ()),
-    ]
-    return Membership(**task(topology, node, control_planes), labels=labels, reboot=True)
-
-
-def task(topology: Topology, node: Node, control_planes: Iterable[Node | KubeadmNode]) -> dict[str, Any]:
-    """Return the inputs that every reboot or removal of a node needs."""
-    rollout = topology.rollout
-    return {
-        "machine": Machine.of(node),
-        "is_control_plane": node.is_controlplane,
-        "control_planes": tuple(map(Machine.of, control_planes)),
-        "timeout": rollout.timeout,
-        "drain_timeout": rollout.drain.timeout,
-        "go_on_undrained": rollout.drain.on_timeout == "continue",
-    }
+    return Membership(**task_fields(topology, node, topology.members), labels=labels, reboot=True)

@@ -5,9 +5,10 @@ import argparse
 from talos_stacks.cli.cluster_context import answered, living
 from talos_stacks.cli.confirm import confirm, yes_option
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
-from talos_stacks.cli.reset import node_of, task
+from talos_stacks.cli.reset import node_of
 from talos_stacks.cli.terminal import say, tell
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node.wipe import Wipe, wipe
 
 _ABOUT = """Wipe data disks on a running node. The system disk is not touched; use `talos-stacks reset` for that.
@@ -40,7 +41,7 @@ def run(options: argparse.Namespace) -> int:
     disks = join_names(options.disks)
     confirm(options, f"{node.name} ({node.address}) will reboot, and {disks} will be wiped", node.name)
     spec = Wipe(
-        **task(context.topology, node, context.topology.controlplanes),
+        **task_fields(context.topology, node, context.topology.controlplanes),
         accept_quorum_loss=context.topology.rollout.accept_quorum_loss,
         disks=tuple(options.disks),
     )

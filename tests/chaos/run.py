@@ -16,7 +16,7 @@ from typing import Any
 
 import pulumi
 
-from components.resources.node import control_planes, way_of
+from components.resources.node import way_of
 from components.rollout.hooks import Rollout
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Credentials
@@ -24,6 +24,7 @@ from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.clients.talos.pool import Fleet
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
 from talos_stacks.lifecycle.node_removal.run import end
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh as refreshing
@@ -74,7 +75,7 @@ class Up:
         leaving = [node for node in topology.retiring if node.is_controlplane and node.name in self._record]
         self._planes = (*topology.controlplanes, *leaving)
         schematics = {name: schematic.id for name, schematic in plan.schematics.items()}
-        planes = control_planes(self._planes)
+        planes = control_plane_inputs(self._planes)
         self._ways = {
             node.name: Release.of(way_of(topology, node, schematics[node.name], planes)) for node in topology.nodes
         }

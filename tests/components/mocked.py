@@ -14,11 +14,12 @@ from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_pulumi_func
 
+from components.rollout.health import HealthProbe
 from components.stack import assemble
-from components.state.deployed import SECRET
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import to_properties
+from talos_stacks.pulumi_state import SIGNATURE_KEY
 from tests.topology.test_foundation import TOLD
 
 KUBECONFIG = """apiVersion: v1
@@ -107,7 +108,7 @@ def run_program(
     try:
         with (
             patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
-            patch("components.rollout.hooks.Rollout._look", AsyncMock(return_value=None)),  # no control plane answers
+            patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
         ):
             asyncio.run(run())
     finally:
@@ -162,7 +163,7 @@ class _RecordingMonitor(mocks.MockMonitor):
 def plain(value: Any) -> Any:
     """Return inputs as a provider sees them: with secrets unwrapped, and numbers as int."""
     if isinstance(value, Mapping):
-        return plain(value["value"]) if SECRET in value else {key: plain(item) for key, item in value.items()}
+        return plain(value["value"]) if SIGNATURE_KEY in value else {key: plain(item) for key, item in value.items()}
     return int(value) if isinstance(value, float) else value
 
 

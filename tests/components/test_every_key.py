@@ -14,14 +14,15 @@ import pytest
 import yaml
 from google.protobuf.json_format import MessageToDict
 
-from components.changes.analysis import Edits
+from components.changes.analysis import Severity, analyze
+from components.changes.change import StackChange
 from components.nodes import PLATFORMS
 from components.state.deployed import Record
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.topology.schema import stack_schema
-from tests.components.changes.test_analysis import PARENT, ROOT, state
+from tests.components.changes.support import PARENT, ROOT, deployed_resources
 from tests.components.mocked import requests
 
 _CASES_FILE = yaml.safe_load(Path(__file__).with_name("every_key.yaml").read_text())
@@ -124,7 +125,7 @@ def planned(cluster: Any) -> Plan:
 @cache
 def deployed(kind: str) -> tuple[Plan, list[dict[str, Any]]]:
     plan = planned(stack(kind))
-    result = state(plan)
+    result = deployed_resources(plan)
     result[0]["outputs"]["recoverFrom"] = "one.db.age"
     return plan, result
 
@@ -173,8 +174,8 @@ def effect(kind: str, key: str) -> str:
     record.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(old_state)))
     has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
     imported = SecretsSource(Path(), authorities=frozenset({"another"})) if has_new_source else None
-    edits = Edits(record, new_plan, PLATFORMS[kind]().WORDS, imported)
-    if edits.refused or edits.warnings or edits.notes:
+    change = StackChange(record, new_plan, PLATFORMS[kind]().WORDS, imported)
+    if any(analyze(change, severity) for severity in Severity):
         return "message"
     if resources(cluster) != original_resources(kind):
         return "resources"

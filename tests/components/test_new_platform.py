@@ -6,9 +6,8 @@ from typing import Any
 import pulumi
 import pytest
 
-from components.changes.analysis import Words
 from components.nodes import PLATFORMS as COMPONENTS
-from components.nodes.base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode
+from components.nodes.base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode, Words
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS

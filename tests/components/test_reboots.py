@@ -74,6 +74,6 @@ async def test_rebooting_only_control_plane_warns_of_api_outage(monkeypatch: pyt
     while not warnings:
         await asyncio.sleep(0)
     assert warnings == [
-        "cores: needs a reboot (small-controlplane); the Kubernetes API is away meanwhile",
+        "cores: needs a reboot (small-controlplane); the Kubernetes API is unavailable during the reboot",
         "memory: needs a reboot (small-worker)",
     ]

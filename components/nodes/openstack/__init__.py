@@ -1,6 +1,6 @@
 """OpenStack servers that boot the Image Factory's openstack image (docs/adr/0042)."""
 
-from ...changes.analysis import Words
+from ..base import Words
 from .node import Node
 from .platform import Platform
 from .provider import PROVIDER_PACKAGE, cloud, environment, lifecycle_secrets
@@ -8,8 +8,8 @@ from .sizes import disks
 
 WORDS = Words(
     leaves=", and its server is deleted with its volumes",
-    readdressed="its port would take the old one from it while it runs",
-    made_anew="its port has the address until the old server is deleted",
-    renamed="what its servers share gets that name, and the server groups are made anew, without the servers that run",
+    readdressed="its port would lose the old address while the server runs",
+    made_anew="the old server's port keeps the address until that server is deleted",
+    renamed="shared resources are renamed, and the server groups are recreated without the existing servers",
     reboots={"flavorName": "flavor"},
 )

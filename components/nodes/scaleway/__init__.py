@@ -1,6 +1,6 @@
 """Scaleway Instances in a private network that boot the Image Factory's scaleway image (docs/adr/0046)."""
 
-from ...changes.analysis import Words
+from ..base import Words
 from .node import Node
 from .platform import Platform
 from .provider import PROVIDER_PACKAGE, environment, lifecycle_secrets
@@ -8,8 +8,8 @@ from .sizes import disks
 
 WORDS = Words(
     leaves=", and its Instance is deleted with its volumes",
-    readdressed="its Instance would lose its network card while it runs",
-    made_anew="it is reserved for the old Instance until that is deleted",
-    renamed="what its Instances share gets that name, and boot images are imported anew from a bucket of that name",
+    readdressed="its Instance would lose its network interface while running",
+    made_anew="the address is reserved until the old Instance is deleted",
+    renamed="shared resources are renamed, and boot images are imported again from a bucket with the new name",
     reboots={"type": "type"},
 )

@@ -9,7 +9,7 @@ from pulumiverse_scaleway import network as vpc
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.topology import Topology, port_forwards
 
-from ...changes.talos_upgrade import few_of
+from ...changes.messages import name_list
 from .network import Network
 from .provider import place_of
 
@@ -50,7 +50,7 @@ def warn(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
         )
     if unconfigured := new_machines(topology, state):
         pulumi.log.warn(
-            f"{_KEY}: {few_of(unconfigured)}: until a new node is configured, it accepts a machine config from"
+            f"{_KEY}: {name_list(unconfigured)}: until a new node is configured, it accepts a machine config from"
             " anyone who finds its port"
         )
 

@@ -1,16 +1,16 @@
-"""Disks that were made with other keys, or without any."""
-
-from typing import Any
+"""Changing the disk encryption keys of existing nodes."""
 
 import pytest
 
-from tests.components.changes.test_analysis import Edit, edits, plan, refused
+from tests.components.changes.support import Edit, combined, errors_for, lab_plan
+
+KMS, NODE_ID = {"kms": "https://kms.example.net"}, {"nodeID": True}
 
 
-def opened_by(**keys: Any) -> Edit:
-    """Give the workers these keys; none takes the encryption away."""
+def with_keys(**keys) -> Edit:
+    """Encrypt the disks of the workers with these keys. Without keys, the disks are not encrypted."""
 
-    def edit(cluster: Any) -> None:
+    def edit(cluster):
         for node in cluster["nodes"]:
             if node["role"] == "worker" and keys:
                 node["diskEncryption"] = keys
@@ -18,31 +18,25 @@ def opened_by(**keys: Any) -> Edit:
     return edit
 
 
-KMS, UUID = {"kms": "https://kms.example.net"}, {"nodeID": True}
-
-
 @pytest.mark.parametrize(
-    ("then", "now"), [({}, UUID), (UUID, {}), (UUID, KMS), (KMS, {"kms": "https://kms2.example.net"})]
+    ("old", "new"), [({}, NODE_ID), (NODE_ID, {}), (NODE_ID, KMS), (KMS, {"kms": "https://kms2.example.net"})]
 )
-def test_what_would_not_open_a_disk_any_more_is_refused(then: dict[str, Any], now: dict[str, Any]) -> None:
-    first, second = refused(opened_by(**now), then=plan(opened_by(**then)))
+def test_keys_that_cannot_open_existing_disks_are_rejected(old, new):
+    first, second = errors_for(with_keys(**new), deployed=lab_plan(with_keys(**old)))
     assert first.startswith(
-        "nodes[3].diskEncryption: is not as the disks of lab-worker-01 were made (VolumeConfig/STATE:encryption"
+        "nodes[3].diskEncryption: does not match how the disks of lab-worker-01 were created"
+        " (VolumeConfig/STATE:encryption"
     )
-    assert "after its next boot it could not open them; put back what it was, or keep one of the old keys" in first
+    assert "not open them after its next boot; restore the previous settings, or keep one of the old keys" in first
     assert second.startswith("nodes[4].diskEncryption: ")
 
 
-@pytest.mark.parametrize("now", [UUID, KMS | UUID, UUID | {"passphrase": "disk"}])
-def test_a_key_may_come_or_go_beside_one_that_stays(now: dict[str, Any]) -> None:
-    then = plan(opened_by(**KMS, **UUID, passphrase="disk"))
-    assert refused(opened_by(**now), then=then) == []
+@pytest.mark.parametrize("new", [NODE_ID, KMS | NODE_ID, NODE_ID | {"passphrase": "disk"}])
+def test_keys_may_change_if_one_old_key_remains(new):
+    assert errors_for(with_keys(**new), deployed=lab_plan(with_keys(**KMS, **NODE_ID, passphrase="disk"))) == []
 
 
-def test_a_new_machine_has_what_the_file_says_and_a_staged_change_is_left_to_who_stages_it() -> None:
-    def staged(cluster: Any) -> None:
-        opened_by(**UUID)(cluster)
-        cluster["rollout"] = {"applyMode": "staged"}
-
-    assert edits(opened_by(**UUID), then=plan(), bootstrapped=False).refused == []
-    assert refused(staged) == []
+def test_new_cluster_and_staged_apply_accept_any_keys():
+    staged = combined(with_keys(**NODE_ID), lambda cluster: cluster.update(rollout={"applyMode": "staged"}))
+    assert errors_for(with_keys(**NODE_ID), bootstrapped=False) == []
+    assert errors_for(staged) == []

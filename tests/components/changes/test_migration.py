@@ -1,140 +1,121 @@
-"""What is said and refused where a kubeadm cluster is being taken over."""
+"""The errors and notes during a kubeadm migration."""
 
-from typing import Any
-
-import pulumi
 import pytest
 
-from components.changes.migration import Moving
-from components.state.deployed import Applied, Record, Running
+from components.changes.change import StackChange
+from components.state.deployed import AppliedConfig, InstalledTalos, Record
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
-from tests.topology.stacks import ROOT, valid
+from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged
+from tests.topology.stacks import valid
 
-PLANES = {"master-1", "master-2", "master-3"}
+CONTROL_PLANES = {"master-1", "master-2", "master-3"}
+KUBEADM_NODES = (*CONTROL_PLANES, "node-1.example.net")
+TALOS_NODES = ("cp-1", "cp-2", "cp-3", "worker-1")
+VIP = "192.168.1.120"
 
 
-def moving(*joined: str, gone: tuple[str, ...] = (), reset: tuple[str, ...] = (), **changes: Any) -> Moving:
-    """The stack with `changes`, after these nodes have joined and those machines have gone.
+def migration(*joined: str, removed=(), reset=(), up_to=None, versions=None, vip=None) -> StackChange:
+    """Return a migration in which some nodes have joined, were removed, or were found reset by a refresh."""
 
-    A refresh has seen that some of the nodes were ``reset``.
-    """
+    def edit(cluster):
+        cluster["kubeadm"].update({"upTo": up_to} if up_to else {})
+        cluster["versions"].update(versions or {})
+        if vip:
+            del cluster["endpoint"]
+            cluster["network"]["vip"] = vip
 
-    def edit(raw: Any) -> None:
-        raw["kubeadm"].update({"upTo": changes["upTo"]} if "upTo" in changes else {})
-        raw["versions"].update(changes.get("versions", {}))
-        if "vip" in changes:
-            del raw["endpoint"]
-            raw["network"]["vip"] = changes["vip"]
-
-    record = Record(
-        nodes={name: Applied(f"urn::{name}", "", "machine:\n    type: worker\n") for name in joined},
-        releases={name: Running("v1.13.9", "") for name in joined},
+    state = Record(
+        nodes={name: AppliedConfig(f"urn::{name}", "", "machine:\n    type: worker\n") for name in joined},
+        releases={name: InstalledTalos("v1.13.9", "") for name in joined},
         kubernetes={name: {"kubelet": "ghcr.io/siderolabs/kubelet:v1.36.2"} for name in joined},
-        departures=set(gone),
-        ended=set(reset),
+        departures=set(removed),
+        reset_nodes=set(reset),
     )
-    return Moving(record, make_plan(valid("kubeadm", edit), patches=ROOT / "patches"))
+    return StackChange(state, make_plan(valid("kubeadm", edit), patches=ROOT / "patches"), PLATFORM)
 
 
-def test_the_order_is_said_with_the_point_from_which_there_is_no_way_back() -> None:
-    assert moving().notes == [
-        "cp-1 joins, then master-1 (192.168.1.11) goes",
-        "cp-2 joins, then master-2 (192.168.1.12) goes",
-        "node-1.example.net (192.168.1.21) goes, then worker-1 joins at its address",
-        "cp-3 joins, then master-3 (192.168.1.13) goes",
-        "the first machine moves only after a clean preflight: `talos-stacks kubeadm preflight` says now what it will"
-        " find; what is right all the same is written under kubeadm.waivers",
-        "each machine of kubeadm's that goes is emptied first; then the run asks you to switch it off, and waits for"
-        " that at most 600 s",
-        "until master-3 goes you can go back; afterwards not (docs/kubeadm.md, Going back)",
+def test_notes_give_the_order_and_the_point_of_no_return():
+    assert notes(migration()) == [
+        "cp-1 joins, then master-1 (192.168.1.11) is removed",
+        "cp-2 joins, then master-2 (192.168.1.12) is removed",
+        "node-1.example.net (192.168.1.21) is removed, then worker-1 joins at its address",
+        "cp-3 joins, then master-3 (192.168.1.13) is removed",
+        "the first node is migrated only after a clean preflight: run `talos-stacks kubeadm preflight` to see its"
+        " findings now, and list those that you accept under kubeadm.waivers",
+        "each kubeadm node is drained before it is removed; the update then asks you to power it off, and waits up to"
+        " 600 s for that",
+        "you can revert to kubeadm until master-3 is removed, but not afterwards (docs/kubeadm.md, Going back)",
     ]
 
 
-def test_what_has_moved_is_not_said_again() -> None:
-    assert moving("cp-1", gone=("master-1",), upTo="cp-1").notes == []
-    everybody = ("master-1", "master-2", "master-3", "node-1.example.net")
-    assert moving("cp-1", "cp-2", "cp-3", "worker-1", gone=everybody).notes == []
+def test_migrated_nodes_get_no_note():
+    assert notes(migration("cp-1", removed=["master-1"], up_to="cp-1")) == []
+    assert notes(migration(*TALOS_NODES, removed=KUBEADM_NODES)) == []
 
 
-def test_machines_that_went_back_move_again_one_after_the_other() -> None:
-    again = moving("cp-1", "cp-2", reset=("cp-1", "cp-2"), upTo="cp-1")
-    assert again.refused == [] and again.notes[0] == "cp-1 joins, then master-1 (192.168.1.11) goes"
-
-
-def test_a_machine_that_a_refresh_saw_back_has_not_gone() -> None:
-    record, urn = Record(), "urn:pulumi:lab::talos-stacks::talos-lifecycle:index:{}::{}"
-    known: list[tuple[str, str, dict[str, Any]]] = [
-        ("Departure", "master-1", {"back": True}),
-        ("Departure", "master-2", {}),
-        ("Membership", "cp-1", {"stage": "maintenance"}),
-        ("Membership", "cp-2", {"stage": None}),
-    ]
-    state = [
-        {"type": f"talos-lifecycle:index:{kind}", "urn": urn.format(kind, name), "outputs": outputs}
-        for kind, name, outputs in known
-    ]
-    record.read(pulumi.StateMigrationArgs("", state))
-    assert record.departures == {"master-2"} and record.ended == {"cp-1"}
+def test_reverted_nodes_can_migrate_again_one_by_one():
+    change = migration("cp-1", "cp-2", reset=["cp-1", "cp-2"], up_to="cp-1")
+    assert errors(change) == [] and notes(change)[0] == "cp-1 joins, then master-1 (192.168.1.11) is removed"
 
 
 @pytest.mark.parametrize(
-    ("changes", "refusal"),
+    ("settings", "error"),
     [
         (
-            {"upTo": "cp-1"},
-            "kubeadm.upTo: cp-1 is before cp-2, which has joined already; write cp-2, or a later node; after you went"
-            " back, `up --refresh` sees that",
+            {"up_to": "cp-1"},
+            "kubeadm.upTo: cp-1 comes before cp-2, which has already joined; set it to cp-2 or a later node; if you"
+            " reverted nodes to kubeadm, run `up --refresh`",
         ),
         (
             {"versions": {"talos": "v1.13.10"}},
-            "versions.talos: v1.13.10 is not what the nodes run that have joined (v1.13.9); put it back until the move"
-            " is over",
+            "versions.talos: v1.13.10 is not the version on the migrated nodes (v1.13.9); restore it until the"
+            " migration is complete",
         ),
         (
             {"versions": {"kubernetes": "v1.36.3"}},
-            "versions.kubernetes: v1.36.3 is not what the nodes run that have joined (v1.36.2); put it back until the"
-            " move is over",
+            "versions.kubernetes: v1.36.3 is not the version on the migrated nodes (v1.36.2); restore it until the"
+            " migration is complete",
         ),
     ],
 )
-def test_nothing_moves_back_and_nothing_is_upgraded_on_the_way(changes: Any, refusal: str) -> None:
-    assert [str(found) for found in moving("cp-1", "cp-2", gone=("master-1",), **changes).refused] == [refusal]
+def test_earlier_up_to_and_upgrades_are_rejected(settings, error):
+    assert errors(migration("cp-1", "cp-2", removed=["master-1"], **settings)) == [error]
 
 
-def test_the_last_control_plane_moves_in_a_run_of_its_own_where_keepalived_has_the_address() -> None:
-    vip: dict[str, Any] = {"vip": "192.168.1.120"}
-    assert [str(found) for found in moving("cp-1", **vip).refused] == [
-        "network.vip: 192.168.1.120 is keepalived's while control planes of kubeadm's live, and cp-2 and worker-1 did"
-        " not join yet; write `upTo: worker-1` under kubeadm, run `up`, then take that out"
+def test_vip_requires_a_separate_update_for_the_last_control_plane():
+    assert errors(migration("cp-1", vip=VIP)) == [
+        "network.vip: 192.168.1.120 belongs to keepalived while kubeadm control planes run, and cp-2 and worker-1 must"
+        " join first; set `upTo: worker-1` under kubeadm, run `up`, then remove that key"
     ]
-    assert moving("cp-1", upTo="worker-1", **vip).refused == []
-    assert moving("cp-1", "cp-2", "worker-1", **vip).refused == []
+    assert errors(migration("cp-1", up_to="worker-1", vip=VIP)) == []
+    assert errors(migration("cp-1", "cp-2", "worker-1", vip=VIP)) == []
 
 
-@pytest.mark.parametrize(("up_to", "has_it"), [("worker-1", False), ("cp-3", True)])
-def test_no_node_has_the_vip_before_the_last_control_plane_of_kubeadms_goes(up_to: str, has_it: bool) -> None:
-    topology = moving(upTo=up_to, vip="192.168.1.120").plan.topology
-    assert [NodeFacts(topology, node).vip is not None for node in topology.controlplanes[:2]] == [has_it] * 2
+@pytest.mark.parametrize(("up_to", "has_vip"), [("worker-1", False), ("cp-3", True)])
+def test_nodes_get_the_vip_with_the_last_control_plane(up_to, has_vip):
+    topology = migration(up_to=up_to, vip=VIP).topology
+    assert [NodeFacts(topology, node).vip is not None for node in topology.controlplanes[:2]] == [has_vip] * 2
 
 
-def test_versions_are_free_again_when_the_last_machine_has_gone() -> None:
-    everybody = ("master-1", "master-2", "master-3", "node-1.example.net")
-    done = moving("cp-1", "cp-2", "cp-3", "worker-1", gone=everybody, versions={"talos": "v1.13.10"})
-    assert done.refused == []
+def test_upgrades_are_allowed_after_the_last_removal():
+    assert errors(migration(*TALOS_NODES, removed=KUBEADM_NODES, versions={"talos": "v1.13.10"})) == []
 
 
-def test_the_section_stays_until_the_last_control_plane_of_kubeadms_has_gone() -> None:
-    without = make_plan(valid("single-node", lambda raw: None), patches=ROOT / "patches")
-    early = Moving(Record(kubeadm=PLANES, departures={"master-1"}), without)
-    assert [str(found) for found in early.refused] == [
-        "kubeadm: is missing, and master-2, master-3 of it still vote in etcd; put it back until its last control plane"
-        " has gone"
+def test_kubeadm_section_is_required_while_its_control_planes_remain():
+    plan = make_plan(valid("single-node", unchanged), patches=ROOT / "patches")
+
+    def errors_after(removed):
+        return errors(StackChange(Record(kubeadm_control_planes=CONTROL_PLANES, departures=removed), plan, PLATFORM))
+
+    assert errors_after({"master-1"}) == [
+        "kubeadm: is missing, but master-2 and master-3 are still voting etcd members; restore the section until its"
+        " last control plane is removed"
     ]
-    assert Moving(Record(kubeadm=PLANES, departures=PLANES), without).refused == []
+    assert errors_after(CONTROL_PLANES) == []
 
 
-def test_control_planes_let_the_etcd_of_kubeadms_in() -> None:
-    topology = moving(upTo="cp-1").plan.topology
-    (etcd,) = [each for each in Ingress(topology, topology.controlplanes[0]).openings if each.name == "etcd"]
-    assert {str(subnet) for subnet in etcd.subnets} >= {f"192.168.1.{last}/32" for last in (11, 12, 13)}
+def test_firewall_admits_the_kubeadm_etcd_members():
+    topology = migration(up_to="cp-1").topology
+    (etcd,) = [rule for rule in Ingress(topology, topology.controlplanes[0]).openings if rule.name == "etcd"]
+    assert {str(subnet) for subnet in etcd.subnets} >= {f"192.168.1.{host}/32" for host in (11, 12, 13)}

@@ -1,68 +1,61 @@
-"""How often a CA was rotated, in the stack file against the record."""
-
-from dataclasses import replace
-from typing import Any
+"""Changing the counters in ``secrets.rotations``."""
 
 import pytest
 
-from tests.components.changes.test_analysis import Edit, edits
+from tests.components.changes.support import change_of, errors, notes
 
 
-def rotations(**counts: int) -> Edit:
-    return lambda cluster: cluster.update(
-        secrets={"generate": True, "rotations": counts} if counts else {"generate": True}
-    )
+def rotation(counters, *, generated=None, completed=None, **options):
+    """Return the change to these counters. By default, all ``generated`` secrets have reached all nodes."""
+    secrets = {"generate": True, **({"rotations": counters} if counters else {})}
+    change = change_of(lambda cluster: cluster.update(secrets=secrets), **options)
+    change.state.rotations = generated or {}
+    change.state.rotated = change.state.rotations if completed is None else completed
+    return change
 
 
-def found(
-    edit: Edit, had: dict[str, int], has: dict[str, int] | None = None, **options: Any
-) -> tuple[list[str], list[str]]:
-    """What is refused and what is said, where `had` were made and machines have `has`."""
-    made = edits(edit, **options)
-    made = replace(made, record=replace(made.record, rotations=had, rotated=had if has is None else has))
-    return [str(each) for each in made.refused], made.notes
-
-
-def test_a_rotation_is_said_with_what_is_left_to_a_person() -> None:
-    refused, (note,) = found(rotations(kubernetes=1), {})
-    assert refused == []
-    assert note.startswith("the Kubernetes CA is rotated on 5 machines, before anything else: all accept the new one")
-    assert "Nothing reboots" in note and "pods that read the old CA when they started need a restart" in note
-
-
-def test_a_token_is_rotated_like_a_ca() -> None:
-    refused, (note,) = found(rotations(token=1), {})
-    assert refused == []
+def test_ca_rotation_note_includes_the_follow_up():
+    change = rotation({"kubernetes": 1})
+    (note,) = notes(change)
+    assert errors(change) == []
     assert note.startswith(
-        "the bootstrap token is rotated on 5 machines, before anything else: it is made in Kubernetes"
+        "the Kubernetes CA is rotated on 5 nodes before any other change: all nodes trust the new CA"
     )
-    assert "no machine joins with the old one any more" in note
+    assert "No node reboots" in note and "restart pods that read the old CA at startup" in note
 
 
-def test_one_that_a_killed_run_left_is_said_again_and_one_that_has_ended_is_not() -> None:
-    assert len(found(rotations(talos=1), {"talos": 1}, {})[1]) == 1
-    assert found(rotations(talos=1), {"talos": 1}) == ([], [])
+def test_token_rotation_note_includes_the_follow_up():
+    change = rotation({"token": 1})
+    (note,) = notes(change)
+    assert errors(change) == []
+    assert note.startswith(
+        "the bootstrap token is rotated on 5 nodes before any other change: the new token is created in Kubernetes"
+    )
+    assert "No node can join with the old token" in note
+
+
+def test_interrupted_rotation_is_noted_until_it_completes():
+    assert len(notes(rotation({"talos": 1}, generated={"talos": 1}, completed={}))) == 1
+    completed = rotation({"talos": 1}, generated={"talos": 1})
+    assert (errors(completed), notes(completed)) == ([], [])
 
 
 @pytest.mark.parametrize(
-    ("edit", "said"),
+    ("counters", "message"),
     [
-        (
-            rotations(talos=1),
-            "secrets.rotations.talos: 1 is less often than the Talos CA of this cluster was rotated (2)",
-        ),
-        (rotations(), "secrets.rotations.talos: is less often than the Talos CA of this cluster was rotated (2)"),
-        (rotations(talos=4), "secrets.rotations.talos: 4 is more than one rotation"),
+        ({"talos": 1}, "secrets.rotations.talos: 1 is below the rotation count of the Talos CA (2)"),
+        ({}, "secrets.rotations.talos: is below the rotation count of the Talos CA (2)"),
+        ({"talos": 4}, "secrets.rotations.talos: 4 asks for more than one rotation"),
     ],
-    ids=["lower", "taken out", "two at once"],
+    ids=["decreased", "removed", "skipped"],
 )
-def test_what_cannot_be_is_refused(edit: Edit, said: str) -> None:
-    (refused,), _ = found(edit, {"talos": 2})
-    assert refused.startswith(said)
+def test_counter_that_decreases_or_skips_is_rejected(counters, message):
+    (error,) = errors(rotation(counters, generated={"talos": 2}))
+    assert error.startswith(message)
 
 
-def test_a_cluster_that_is_not_up_yet_is_brought_up_first_and_turns_nothing_back_either() -> None:
-    (refused,), _ = found(rotations(talos=1), {}, bootstrapped=False)
-    assert "cannot be done yet: machines are configured, and their cluster is not up" in refused
-    (refused,), _ = found(rotations(), {"talos": 1}, bootstrapped=False)
-    assert "no rotation is turned back; write 1; 2 rotates it once more" in refused
+def test_counter_cannot_change_in_a_partly_created_cluster():
+    (error,) = errors(rotation({"talos": 1}, bootstrapped=False))
+    assert "cannot be applied yet: nodes are configured, but the cluster is not bootstrapped" in error
+    (error,) = errors(rotation({}, generated={"talos": 1}, bootstrapped=False))
+    assert "a rotation cannot be undone; set it to 1, or 2 to rotate again" in error

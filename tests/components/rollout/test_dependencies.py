@@ -1,79 +1,115 @@
-"""Which upgrades of workers the engine is given, without an engine."""
+"""When late dependencies let Pulumi register the resources of a worker."""
 
 import asyncio
 from types import SimpleNamespace
-from typing import Any
 from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
 from pulumi.runtime import rpc
 
-from components.rollout.dependencies import Order
-from components.state.deployed import Record, Running
+from components.rollout import dependencies
+from components.rollout.dependencies import MachineOrder, NodeOrder
+from components.rollout.registry import NodeRegistry
+from components.state.deployed import InstalledTalos, Record
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
-from tests.components.rollout.test_hooks import settle, stack
+from tests.components.rollout.support import lab_topology, settle
 from tests.e2e.support.rehearsal import CHECKOUT
 from tests.e2e.support.small import small
 
 
-async def test_two_batches_are_let_in_and_a_machine_that_was_replaced_does_not_queue() -> None:
-    names = ["first", "second", "third", "replaced"]
-    topology = stack()
+def fake_rollout(probe, **registry):
+    return AsyncMock(probe=probe, etcd_exists=probe.etcd_exists, registry=NodeRegistry(**registry))
+
+
+def resource(done: asyncio.Event):
+    """Return a resource whose step ends when the event is set."""
+    return SimpleNamespace(urn=SimpleNamespace(future=done.wait))
+
+
+def resolve(depends_on) -> asyncio.Future:
+    return asyncio.ensure_future(pulumi.Output.from_input(depends_on).future())
+
+
+def with_workers(*names):
+    """Return the lab's topology with additional workers, and those workers."""
+    topology = lab_topology()
     workers = [topology.workers[0].model_copy(update={"name": name}) for name in names]
-    plan, _ = unchecked_plan(topology.model_copy(update={"nodes": (*topology.nodes, *workers)}), CHECKOUT / "patches")
-    rollout = AsyncMock(is_configured=AsyncMock(side_effect=lambda node: node.name != "replaced"))
-    order = Order(plan, rollout, Record(releases=dict.fromkeys(names, Running("v1.13.0", ""))), {})
-    made = {name: asyncio.Event() for name in names}
-    applied: Any = {name: SimpleNamespace(urn=SimpleNamespace(future=made[name].wait)) for name in names}
-    order.resources_are(releases={}, applied=applied)
-    first, second, third, replaced = (
-        asyncio.ensure_future(pulumi.Output.from_input(order.release(node)).future()) for node in workers
-    )
+    return topology.model_copy(update={"nodes": (*topology.nodes, *workers)}), workers
+
+
+def order_machines(probe, unhealthy_is_done: asyncio.Event) -> list[asyncio.Future]:
+    """Return when the machines of a healthy, an unhealthy and a new worker can be registered."""
+    topology, workers = with_workers("healthy", "unhealthy", "new")
+    probe.unhealthy.add("unhealthy")
+    rollout = fake_rollout(probe, machines={"unhealthy": SimpleNamespace(resources=[resource(unhealthy_is_done)])})
+    order = MachineOrder(topology, rollout, {"healthy", "unhealthy"})
+    return [resolve(order.machine_dependencies(node)) for node in workers]
+
+
+async def test_only_an_existing_healthy_machine_waits_for_unhealthy_ones(probe, monkeypatch):
+    monkeypatch.setattr(dependencies, "HEAD_START", None)
+    done = asyncio.Event()
+    healthy, unhealthy, new = order_machines(probe, done)
+    await asyncio.wait_for(asyncio.gather(unhealthy, new), 60)
+    await settle()
+    assert not healthy.done()
+    done.set()
+    assert await asyncio.wait_for(healthy, 60) == []
+
+
+async def test_unhealthy_machine_blocks_others_only_for_its_head_start(probe, monkeypatch):
+    monkeypatch.setattr(dependencies, "HEAD_START", 0)
+    assert await asyncio.wait_for(asyncio.gather(*order_machines(probe, asyncio.Event())), 60) == [[], [], []]
+
+
+async def test_upgrades_are_limited_to_two_batches_except_replaced_machines(probe):
+    names = ["first", "second", "third", "replaced"]
+    topology, workers = with_workers(*names)
+    plan, _ = unchecked_plan(topology, CHECKOUT / "patches")
+    probe.unconfigured.add("replaced")
+    done = {name: asyncio.Event() for name in names}
+    rollout = fake_rollout(probe, applies={name: resource(done[name]) for name in names})
+    order = NodeOrder(plan, rollout, Record(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", ""))))
+    first, second, third, replaced = (resolve(order.release_dependencies(node)) for node in workers)
     await asyncio.wait_for(asyncio.gather(first, second, replaced), 60)
     await settle()
     assert not third.done()
-    made["second"].set()
+    done["second"].set()
     await asyncio.wait_for(third, 60)
 
 
 @pytest.mark.parametrize(
-    ("said", "on_record", "waits"),
+    ("has_etcd", "is_bootstrapped", "waits"),
     [(True, False, True), (None, True, True), (None, False, False), (False, True, False)],
 )
-async def test_a_worker_waits_for_control_planes_that_were_too_slow_to_say_that_the_cluster_on_record_lives(
-    said: bool | None, on_record: bool, waits: bool
-) -> None:
-    plan, _ = unchecked_plan(stack(), CHECKOUT / "patches")
-    order = Order(plan, AsyncMock(living=AsyncMock(return_value=said)), Record(lives=on_record), {})
-    made = asyncio.Event()
-    plane: Any = SimpleNamespace(urn=SimpleNamespace(future=made.wait))
-    order.resources_are(releases={}, applied={node.name: plane for node in plan.topology.nodes})
-    worker = asyncio.ensure_future(pulumi.Output.from_input(order.release(plan.topology.workers[0])).future())
+async def test_state_decides_whether_workers_wait_if_etcd_is_unknown(probe, has_etcd, is_bootstrapped, waits):
+    plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
+    probe.has_etcd, done = has_etcd, asyncio.Event()
+    rollout = fake_rollout(probe, applies={node.name: resource(done) for node in plan.topology.nodes})
+    order = NodeOrder(plan, rollout, Record(lives=is_bootstrapped))
+    worker = resolve(order.release_dependencies(plan.topology.workers[0]))
     await settle()
     assert worker.done() is not waits
-    made.set()
+    done.set()
     await asyncio.wait_for(worker, 60)
 
 
 @pytest.mark.parametrize("is_known", [True, False])
 @pytest.mark.parametrize("upgrades", [True, False])
-async def test_preview_has_the_dependency_on_kubernetes_that_the_update_has(upgrades, is_known, monkeypatch):
-    plan, _ = unchecked_plan(stack(), CHECKOUT / "patches")
-    node, wanted = plan.topology.controlplanes[0], f"kubelet:{plan.topology.versions.kubernetes}"
-    record = Record(
-        nodes={node.name: None}, kubernetes={node.name: {"kubelet": "kubelet:v1.1.1" if upgrades else wanted}}
-    )
-    text = f"machine:\n    kubelet:\n        image: {wanted}\n"
+async def test_preview_and_update_agree_on_the_kubernetes_dependency(probe, upgrades, is_known, monkeypatch):
+    plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
+    node, image = plan.topology.controlplanes[0], f"kubelet:{plan.topology.versions.kubernetes}"
+    running = {"kubelet": "kubelet:v1.1.1" if upgrades else image}
+    state = Record(nodes={node.name: None}, kubernetes={node.name: running})
+    text = f"machine:\n    kubelet:\n        image: {image}\n"
     for is_preview in (True, False):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda is_preview=is_preview: is_preview)
-        configuration = pulumi.Output.from_input(pulumi.UNKNOWN if is_preview and not is_known else text)
-        order = Order(plan, AsyncMock(), record, {node.name: configuration})
-        order.kubernetes_is("kubernetes")
-        dependencies = await pulumi.Output.from_input(order.configuration(node)).future()
-        assert dependencies == (["kubernetes"] if upgrades else [])
+        config = pulumi.Output.from_input(pulumi.UNKNOWN if is_preview and not is_known else text)
+        order = NodeOrder(plan, fake_rollout(probe, configs={node.name: config}, kubernetes="kubernetes"), state)
+        assert await resolve(order.apply_dependencies(node)) == (["kubernetes"] if upgrades else [])
 
 
-def test_preview_leaves_the_endpoint_of_the_bootstrap_open_for_an_update_plan():
+def test_preview_leaves_the_bootstrap_endpoint_unknown_for_update_plans():
     assert requests(small("bare-metal"), preview=True)["Bootstrap", "bootstrap"].object["endpoint"] == rpc.UNKNOWN

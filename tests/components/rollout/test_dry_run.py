@@ -1,4 +1,4 @@
-"""A machine rejects a configuration before the Talos provider can print the rejection."""
+"""A node rejects a config in a dry run, before the Talos provider can print the rejection with its secrets."""
 
 import pytest
 
@@ -13,7 +13,7 @@ __all__ = ["lab"]
 NEEDS_REBOOT = "machine:\n  env:\n    PASSWORD: hunter2\n"
 
 
-async def test_rejections_are_raised_without_secrets_and_nothing_is_applied(lab):
+async def test_dry_run_rejects_without_showing_secrets_or_applying(lab):
     node = Machine("a", (await up(lab, "a", 11)).hardware.address)
     changed = lab.configuration("a", "controlplane", NEEDS_REBOOT)
 

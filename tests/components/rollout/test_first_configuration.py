@@ -1,10 +1,10 @@
-"""A first configuration goes with `auto`, and only later changes with `rollout.applyMode`."""
+"""A first config is applied with `auto`, and only later changes with `rollout.applyMode`."""
 
 import pulumi
 import pytest
 
 from components.rollout.first_configuration import choose_apply_mode, leave_maintenance_mode
-from components.state.deployed import Applied, Record
+from components.state.deployed import AppliedConfig, Record
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.lifecycle.node.spec import Machine
@@ -14,34 +14,34 @@ from tests.simulator.machine.lab import until
 __all__ = ["lab"]
 
 
-def recorded(mode, **fields):
-    return Record({"a": Applied("urn::a", "10.0.0.1", "old", mode=mode)}, **fields)
+def deployed(mode, **fields):
+    return Record({"a": AppliedConfig("urn::a", "10.0.0.1", "old", mode=mode)}, **fields)
 
 
 @pytest.mark.parametrize(
-    ("wanted", "record", "text", "expected"),
+    ("setting", "state", "text", "expected"),
     [
         pytest.param("staged", Record(), "new", "auto", id="new node"),
-        pytest.param("no_reboot", recorded("no_reboot", ended={"a"}), "old", "auto", id="reset node"),
-        pytest.param("staged", recorded("auto"), "old", "auto", id="no diff after the first apply"),
-        pytest.param("staged", recorded("staged"), "old", "staged", id="no diff after a change"),
-        pytest.param("staged", recorded("auto"), "new", "staged", id="first change"),
-        pytest.param("no_reboot", recorded("staged"), "new", "no_reboot", id="later change"),
-        pytest.param("auto", recorded("staged"), "old", "auto", id="staged change is applied"),
-        pytest.param("reboot", recorded("auto"), "new", "auto", id="the rollout reboots"),
+        pytest.param("no_reboot", deployed("no_reboot", reset_nodes={"a"}), "old", "auto", id="reset node"),
+        pytest.param("staged", deployed("auto"), "old", "auto", id="no diff after the first apply"),
+        pytest.param("staged", deployed("staged"), "old", "staged", id="no diff after a change"),
+        pytest.param("staged", deployed("auto"), "new", "staged", id="first change"),
+        pytest.param("no_reboot", deployed("staged"), "new", "no_reboot", id="later change"),
+        pytest.param("auto", deployed("staged"), "old", "auto", id="staged change is applied"),
+        pytest.param("reboot", deployed("auto"), "new", "auto", id="the rollout reboots"),
     ],
 )
-async def test_apply_mode(wanted, record, text, expected):
-    mode = pulumi.Output.from_input(choose_apply_mode(wanted, "a", record, pulumi.Output.secret(text)))
+async def test_apply_mode_depends_on_the_state_and_the_change(setting, state, text, expected):
+    mode = pulumi.Output.from_input(choose_apply_mode(setting, "a", state, pulumi.Output.secret(text)))
     assert await mode.future() == expected
     assert not await mode.is_secret()
 
 
 def test_apply_mode_is_read_from_the_state():
     apply = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "urn::a"}
-    record = Record()
-    record.read(pulumi.StateMigrationArgs("urn::parent", [{**apply, "inputs": {"applyMode": "staged"}}]))
-    assert record.nodes["a"].mode == "staged"
+    state = Record()
+    state.read(pulumi.StateMigrationArgs("urn::parent", [{**apply, "inputs": {"applyMode": "staged"}}]))
+    assert state.nodes["a"].mode == "staged"
 
 
 async def configure(lab, machine, mode, configuration):
@@ -50,7 +50,7 @@ async def configure(lab, machine, mode, configuration):
 
 
 @pytest.mark.parametrize(("version", "mode"), [("v1.12.11", "no_reboot"), ("v1.13.9", "staged")])
-async def test_machine_that_the_state_does_not_show_as_new_leaves_maintenance_mode(lab, version, mode):
+async def test_unexpectedly_new_machine_leaves_maintenance_mode(lab, version, mode):
     machine = await lab.in_maintenance("a", 11, talos_version=version)
     await configure(lab, machine, mode, lab.configuration("a"))
     await until(lambda: lab.events("install"), "the installation")

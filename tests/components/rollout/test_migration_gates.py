@@ -1,77 +1,65 @@
-"""The address of the API goes from keepalived to Talos, and never belongs to both."""
+"""The VIP handover from keepalived to Talos, and the start of a kubeadm migration."""
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
-from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
-from components.rollout import migration_gates as before_taking_over
-from components.rollout import migration_preflight as preflight
-from components.rollout.migration_gates import BeforeTakingOver
-from talos_stacks.clients.talos import Credentials, NotReady
+from components.rollout import migration_gates, migration_preflight
+from components.rollout.migration_gates import MigrationGates
+from talos_stacks.clients.talos import NotReady, https
 from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.topology import KubeadmNode, Node, Topology, load
+from talos_stacks.topology import load
+from tests.components.rollout.support import CREDENTIALS
 from tests.topology.stacks import valid
 
 VIP = "192.168.1.120"
 
 
-def keepalived(raw: Any) -> None:
-    del raw["endpoint"]
-    raw["network"]["vip"] = VIP
+def use_vip(cluster):
+    del cluster["endpoint"]
+    cluster["network"]["vip"] = VIP
 
 
-async def taking(monkeypatch: pytest.MonkeyPatch, shown: dict[str, bytes]) -> None:
-    """Take the address while these certificates are shown."""
+async def wait_for_vip(monkeypatch, certificates: dict[str, bytes]) -> None:
+    """Wait for the VIP while the API servers at these addresses present these certificates."""
 
-    async def certificate(address: str, port: int) -> bytes | None:
+    async def certificate(address, port):
         assert port == 6443
-        return shown.get(address)
+        return certificates.get(address)
 
-    async def credentials() -> Credentials:
-        raise AssertionError("nobody needs any")
-
-    monkeypatch.setattr(before_taking_over.https, "certificate", certificate)
-    topology = load(valid("kubeadm", keepalived))
-    assert topology.move
-    planes: list[Node | KubeadmNode] = [*topology.controlplanes, *topology.move.control_planes]
-    gate = BeforeTakingOver(topology, planes, credentials, Patience(timeout=0.1))
-    await gate.taking_the_vip(topology.controlplanes[0])
+    monkeypatch.setattr(https, "certificate", certificate)
+    topology = load(valid("kubeadm", use_vip))
+    credentials = AsyncMock(side_effect=AssertionError("this check needs no credentials"))
+    gates = MigrationGates(topology, topology.members, credentials, Patience(timeout=0.1))
+    await gates.wait_for_vip_release(topology.controlplanes[0])
 
 
-async def test_an_address_that_an_old_control_plane_holds_is_not_taken(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_gate_blocks_while_a_kubeadm_node_holds_the_vip(monkeypatch):
     with pytest.raises(NotReady, match=rf"192\.168\.1\.13 holds {VIP}.*systemctl stop keepalived"):
-        await taking(monkeypatch, {VIP: b"third", "192.168.1.12": b"second", "192.168.1.13": b"third"})
+        await wait_for_vip(monkeypatch, {VIP: b"third", "192.168.1.12": b"second", "192.168.1.13": b"third"})
 
 
-@pytest.mark.parametrize("shown", [{}, {VIP: b"cp-1's"}, {"192.168.1.13": b"third"}])
-async def test_an_address_that_nobody_or_a_node_has_is_taken(
-    monkeypatch: pytest.MonkeyPatch, shown: dict[str, bytes]
-) -> None:
-    await taking(monkeypatch, shown)
+@pytest.mark.parametrize("certificates", [{}, {VIP: b"cp-1"}, {"192.168.1.13": b"third"}])
+async def test_gate_passes_if_the_vip_is_free_or_on_talos(monkeypatch, certificates):
+    await wait_for_vip(monkeypatch, certificates)
 
 
-async def test_a_run_begins_once_with_a_preflight_and_a_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
-    done: list[str] = []
+async def test_preflight_and_snapshot_run_once_per_update(monkeypatch):
+    steps = []
 
     @contextlib.asynccontextmanager
-    async def passed(_: Topology, planes: list[Machine], *__: object) -> AsyncIterator[None]:
-        done.append(f"a preflight, asked of {planes[0].name}")
+    async def require_preflight(topology, control_planes, *_):
+        steps.append(f"preflight through {control_planes[0].name}")
         yield
 
-    async def keep_snapshot(*_: object, before: str) -> None:
-        done.append(f"a snapshot before the {before}")
+    async def back_up_etcd(*_, before):
+        steps.append(f"snapshot before the {before}")
 
-    async def credentials() -> Credentials:
-        return Credentials(b"", b"", b"")
-
-    monkeypatch.setattr(preflight, "passed", passed)
-    monkeypatch.setattr(before_taking_over, "keep_snapshot", keep_snapshot)
+    monkeypatch.setattr(migration_preflight, "require_preflight", require_preflight)
+    monkeypatch.setattr(migration_gates, "back_up_etcd", back_up_etcd)
     topology = load(valid("kubeadm"))
-    assert topology.move
-    gate = BeforeTakingOver(topology, [*topology.controlplanes, *topology.move.control_planes], credentials, Patience())
-    await asyncio.gather(*(gate.joining(worker) for worker in topology.workers), gate.begin())
-    assert done == ["a preflight, asked of master-1", "a snapshot before the move"]
+    gates = MigrationGates(topology, topology.members, AsyncMock(return_value=CREDENTIALS), Patience())
+    await asyncio.gather(*(gates.wait_until_can_join(worker) for worker in topology.workers), gates.start())
+    assert steps == ["preflight through master-1", "snapshot before the migration"]

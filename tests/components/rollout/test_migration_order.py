@@ -1,4 +1,4 @@
-"""What the program registers where a kubeadm cluster is taken over: who waits for whom, and never a bootstrap."""
+"""The resources and dependencies that the program registers for a kubeadm migration."""
 
 from pathlib import Path
 from typing import Any
@@ -8,6 +8,7 @@ from google.protobuf.json_format import MessageToDict
 
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.pulumi_state import SIGNATURE_KEY, urn_name, urn_type
 from tests.components.mocked import Request, registered, requests
 from tests.topology.stacks import valid
 
@@ -16,68 +17,67 @@ Requests = dict[tuple[str, str], Request]
 
 @pytest.fixture
 def stack(tmp_path: Path) -> Any:
-    """The topology of a kubeadm cluster that is taken over."""
+    """The topology of a kubeadm migration."""
     file = tmp_path / "secrets.yaml"
     file.write_text(write_secrets_yaml(generate_secrets("v1.13")))
     return valid("kubeadm", lambda raw: raw.update(secrets={"importFrom": str(file)}))
 
 
-def waits_for(found: Requests, kind: str, name: str) -> set[str]:
-    """The machines whose configuration or departure a resource depends on itself, as ``+name`` or ``-name``."""
+def waits_for(resources: Requests, kind: str, name: str) -> set[str]:
+    """Return the direct dependencies of a resource: ``+name`` for a node's apply, ``-name`` for a node's removal."""
     signs = {"ConfigurationApply": "+", "Departure": "-"}
-    parts = (urn.rpartition("::") for urn in found[kind, name].dependencies)
-    kinds = ((kind.rpartition(":")[2], name) for kind, _, name in parts)
-    return {f"{signs[kind]}{name}" for kind, name in kinds if kind in signs}
+    kinds = {urn: urn_type(urn).rpartition(":")[2] for urn in resources[kind, name].dependencies}
+    return {f"{signs[kind]}{urn_name(urn)}" for urn, kind in kinds.items() if kind in signs}
 
 
-def test_each_machine_joins_after_the_one_before_and_the_old_one_goes_after_it(stack: Any) -> None:
-    found = requests(stack)
-    assert waits_for(found, "ConfigurationApply", "cp-1") == set()
-    assert waits_for(found, "Departure", "master-1") == {"+cp-1"}
-    assert waits_for(found, "ConfigurationApply", "cp-2") == {"-master-1"}
-    assert waits_for(found, "Departure", "master-2") == {"+cp-2"}
-    assert waits_for(found, "ConfigurationApply", "cp-3") == {"-master-1", "-master-2", "+worker-1"}
-    assert not [kind for kind, _ in found if kind == "Bootstrap"]
+def test_each_node_joins_before_the_node_it_replaces_is_removed(stack: Any) -> None:
+    resources = requests(stack)
+    assert waits_for(resources, "ConfigurationApply", "cp-1") == set()
+    assert waits_for(resources, "Departure", "master-1") == {"+cp-1"}
+    assert waits_for(resources, "ConfigurationApply", "cp-2") == {"-master-1"}
+    assert waits_for(resources, "Departure", "master-2") == {"+cp-2"}
+    assert waits_for(resources, "ConfigurationApply", "cp-3") == {"-master-1", "-master-2", "+worker-1"}
+    assert not [kind for kind, _ in resources if kind == "Bootstrap"]
 
 
-def test_a_machine_that_keeps_its_address_waits_until_the_old_one_has_gone(stack: Any) -> None:
-    found = requests(stack)
-    assert waits_for(found, "Departure", "node-1.example.net") == {"-master-1", "-master-2"}
+def test_node_with_a_reused_address_waits_for_the_removal(stack: Any) -> None:
+    resources = requests(stack)
+    assert waits_for(resources, "Departure", "node-1.example.net") == {"-master-1", "-master-2"}
     for kind in ("Release", "ConfigurationApply"):
-        assert "-node-1.example.net" in waits_for(found, kind, "worker-1")
-    assert found["Departure", "node-1.example.net"].hooks.before_create, "it may be the first machine that moves"
+        assert "-node-1.example.net" in waits_for(resources, kind, "worker-1")
+    assert resources["Departure", "node-1.example.net"].hooks.before_create, "the removal can be the first step"
 
 
-def test_the_arithmetic_counts_who_is_there_when_a_machine_goes(stack: Any) -> None:
-    departure = registered(stack)["Departure", "master-2"]
-    assert [(each["node"], each.get("kubeadm", False)) for each in departure["controlPlanes"]] == [
+def test_removal_counts_the_control_planes_present_at_that_time(stack: Any) -> None:
+    removal = registered(stack)["Departure", "master-2"]
+    assert [(node["node"], node.get("kubeadm", False)) for node in removal["controlPlanes"]] == [
         ("master-3", True),
         ("cp-1", False),
         ("cp-2", False),
     ]
 
 
-def test_workers_go_in_batches(stack: Any) -> None:
+def test_workers_migrate_in_batches(stack: Any) -> None:
     stack["rollout"] = {"workersAtOnce": 2}
     for number in (2, 3, 4):
         stack["kubeadm"]["nodes"].append(
             {"name": f"node-{number}", "role": "worker", "address": f"192.168.1.2{number}"}
         )
         disk = {"serial": f"W{number}"}
-        joins = {"name": f"worker-{number}", "role": "worker", "address": f"192.168.1.13{number}", "installDisk": disk}
-        stack["nodes"].append({**joins, "replaces": f"node-{number}"})
-    found = requests(stack)
-    planes = {"-master-1", "-master-2"}
-    assert waits_for(found, "ConfigurationApply", "worker-2") == planes
-    assert waits_for(found, "ConfigurationApply", "worker-3") == {*planes, "+worker-1"}
-    assert waits_for(found, "ConfigurationApply", "worker-4") == {*planes, "+worker-1", "-node-2"}
+        new = {"name": f"worker-{number}", "role": "worker", "address": f"192.168.1.13{number}", "installDisk": disk}
+        stack["nodes"].append({**new, "replaces": f"node-{number}"})
+    resources = requests(stack)
+    control_planes = {"-master-1", "-master-2"}
+    assert waits_for(resources, "ConfigurationApply", "worker-2") == control_planes
+    assert waits_for(resources, "ConfigurationApply", "worker-3") == {*control_planes, "+worker-1"}
+    assert waits_for(resources, "ConfigurationApply", "worker-4") == {*control_planes, "+worker-1", "-node-2"}
 
 
-def test_what_opens_kubeadms_control_planes_is_a_secret_of_the_provider_alone(stack: Any) -> None:
-    found = requests(stack)
-    machines = MessageToDict(found["talos-lifecycle", "machines"].object)
+def test_kubeadm_cas_are_provider_secrets_only_during_a_migration(stack: Any) -> None:
+    resources = requests(stack)
+    machines = MessageToDict(resources["talos-lifecycle", "machines"].object)
     for key in ("etcdCa", "etcdCaKey", "kubernetesCa", "kubernetesCaKey"):
-        assert machines[key]["4dabf18193072939515e22adb298388d"] == "1b47061264138c4ac30d75fd1eb44270", key
+        assert machines[key][SIGNATURE_KEY] == "1b47061264138c4ac30d75fd1eb44270", key
     del stack["kubeadm"]
     for node in stack["nodes"]:
         del node["replaces"]

@@ -1,4 +1,4 @@
-"""No machine of a kubeadm cluster gives way before a clean preflight of the living cluster, and it is asked once."""
+"""A kubeadm migration starts only after a clean preflight, which is not repeated."""
 
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 import pytest
 
-from components.rollout import migration_preflight as preflight
+from components.rollout import migration_preflight
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import Access
@@ -20,83 +20,83 @@ from tests.e2e.support.rehearsal import of_stack
 from tests.migration.kubeadm import golden
 from tests.topology.stacks import valid
 
-PLANE = KubeadmMachine("cp-1", "192.0.2.1")
+CONTROL_PLANE = KubeadmMachine("cp-1", "192.0.2.1")
 CREDENTIALS = Credentials(b"", b"", b"", kubeadm=Access.of(b"", b"", b"", b"", token="abcdef"))
 
 
 @pytest.fixture
 def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
-    """kube-system of a realistic cluster, which answers."""
-    found: dict[str, Any] = {"metadata": {"name": "kube-system"}}
+    """The kube-system namespace of a fake cluster with realistic objects."""
+    kube_system: dict[str, Any] = {"metadata": {"name": "kube-system"}}
 
     async def ready_api(*_: object) -> Client:
-        return golden.living(found)
+        return golden.living(kube_system)
 
     async def certificates(_: object) -> dict[str, str]:
         return {}
 
-    monkeypatch.setattr(preflight, "ready_api", ready_api)
-    monkeypatch.setattr(preflight.https, "certificates", certificates)
-    monkeypatch.setattr(preflight, "PROJECT", golden.CORP.parent)
-    return found
+    monkeypatch.setattr(migration_preflight, "ready_api", ready_api)
+    monkeypatch.setattr(migration_preflight.https, "certificates", certificates)
+    monkeypatch.setattr(migration_preflight, "PROJECT", golden.CORP.parent)
+    return kube_system
 
 
-async def begins(moved: list[str], **kubeadm: Any) -> None:
-    """Let a machine move when it may."""
+async def start_migration(migrated: list[str], **kubeadm: Any) -> None:
+    """Append to ``migrated`` if the preflight passes."""
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(kubeadm)))
-    async with preflight.passed(topology, [PLANE], CREDENTIALS, Patience()):
-        moved.append("machine")
+    async with migration_preflight.require_preflight(topology, [CONTROL_PLANE], CREDENTIALS, Patience()):
+        migrated.append("node")
 
 
-async def test_everything_that_stands_in_the_way_is_said_at_once_until_it_is_waived(
+async def test_all_findings_block_the_migration_until_waived(
     namespace: dict[str, Any], capfd: pytest.CaptureFixture[str]
 ) -> None:
-    moved: list[str] = []
-    with pytest.raises(pulumi.RunError) as refused:
-        await begins(moved)
-    first, *faults = str(refused.value).splitlines()
-    assert first == f"{len(faults)} faults; nothing was changed" and len(faults) > 5
-    assert any("[clock]" in fault and "hand in evidence from there" in fault for fault in faults)
-    checks = sorted(set(re.findall(r"\[([\w-]+)\]$", str(refused.value), re.MULTILINE)))
-    waivers = [{"check": check, "reason": "right here"} for check in checks]
-    assert moved == [] and "annotations" not in namespace["metadata"]
-    await begins(moved, waivers=[*waivers, {"check": "cilium-envoy", "reason": "it was cured since"}])
+    migrated: list[str] = []
+    with pytest.raises(pulumi.RunError) as raised:
+        await start_migration(migrated)
+    first, *errors = str(raised.value).splitlines()
+    assert first == f"{len(errors)} errors; nothing was changed" and len(errors) > 5
+    assert any("[clock]" in error and "hand in evidence from there" in error for error in errors)
+    checks = sorted(set(re.findall(r"\[([\w-]+)\]$", str(raised.value), re.MULTILINE)))
+    waivers = [{"check": check, "reason": "accepted"} for check in checks]
+    assert migrated == [] and "annotations" not in namespace["metadata"]
+    await start_migration(migrated, waivers=[*waivers, {"check": "cilium-envoy", "reason": "already fixed"}])
     assert "kubeadm.waivers: cilium-envoy waives nothing; leave it out" in capfd.readouterr().err
-    assert moved == ["machine"] and preflight.NOTE in namespace["metadata"]["annotations"]
-    await begins(moved)
-    assert moved == ["machine"] * 2, "it is not asked for again"
+    assert migrated == ["node"] and migration_preflight.PASSED_ANNOTATION in namespace["metadata"]["annotations"]
+    await start_migration(migrated)
+    assert migrated == ["node"] * 2, "the preflight is not repeated"
 
 
-@pytest.mark.parametrize(("stack", "alone"), [(valid("kubeadm"), False), (of_stack("takeover"), True)])
-async def test_security_groups_of_a_cloud_open_the_ports_of_one_cni_alone(
-    namespace: dict[str, Any], monkeypatch: pytest.MonkeyPatch, stack: Any, alone: bool
+@pytest.mark.parametrize(("stack", "is_limited"), [(valid("kubeadm"), False), (of_stack("takeover"), True)])
+async def test_only_cloud_security_groups_limit_the_cni(
+    namespace: dict[str, Any], monkeypatch: pytest.MonkeyPatch, stack: Any, is_limited: bool
 ) -> None:
     plans: list[Plan] = []
-    monkeypatch.setattr(preflight, "preflight", lambda _, plan, *__: plans.append(plan))
-    monkeypatch.setattr(preflight, "_judge", lambda _: None)
-    async with preflight.passed(load(stack), [PLANE], CREDENTIALS, Patience()):
-        assert [plan.opens_cilium_alone for plan in plans] == [alone]
+    monkeypatch.setattr(migration_preflight, "preflight", lambda _, plan, *__: plans.append(plan))
+    monkeypatch.setattr(migration_preflight, "_enforce", lambda _: None)
+    async with migration_preflight.require_preflight(load(stack), [CONTROL_PLANE], CREDENTIALS, Patience()):
+        assert [plan.opens_cilium_alone for plan in plans] == [is_limited]
 
 
-async def test_what_machines_say_of_themselves_is_handed_over_in_a_folder(
+async def test_node_evidence_is_read_from_a_folder(
     namespace: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "evidence").mkdir()
     (tmp_path / "evidence/all.yaml").write_text((golden.CORP / "evidence.yaml").read_text())
-    monkeypatch.setattr(preflight, "PROJECT", tmp_path)
-    with pytest.raises(pulumi.RunError) as refused:
-        await begins([], evidence="evidence")
-    assert "[clock]" not in str(refused.value)
+    monkeypatch.setattr(migration_preflight, "PROJECT", tmp_path)
+    with pytest.raises(pulumi.RunError) as raised:
+        await start_migration([], evidence="evidence")
+    assert "[clock]" not in str(raised.value)
 
 
-async def test_a_move_that_did_not_begin_is_asked_for_again(
+async def test_pass_is_not_recorded_if_the_snapshot_fails(
     namespace: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    class Nowhere(list[str]):
+    class FailingSnapshot(list[str]):
         def append(self, _: str) -> None:
-            raise SnapshotError("there is no place for a snapshot")
+            raise SnapshotError("the snapshot cannot be stored")
 
-    monkeypatch.setattr(preflight, "_judge", lambda _: None)
+    monkeypatch.setattr(migration_preflight, "_enforce", lambda _: None)
     with pytest.raises(SnapshotError):
-        await begins(Nowhere())
+        await start_migration(FailingSnapshot())
     assert "annotations" not in namespace["metadata"]

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 import pytest_asyncio
 
-from components.rollout import prepull as installers
-from components.rollout.prepull import ImageMissing, pulled
+from components.rollout import prepull
+from components.rollout.prepull import InstallerPullError, pull_installers
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.polling import Patience
 from tests.lifecycle.test_upgrade_pulls import HINT, shorten_pulls
@@ -19,32 +19,30 @@ from tests.simulator.machine.test_upgrade import NEXT, SCHEMATIC
 
 @pytest_asyncio.fixture
 async def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Lab]:
-    """A lab with the node `a`, which runs Talos 1.13 and is to get 1.14."""
-    monkeypatch.setattr(installers, "NodeFacts", lambda *_: SimpleNamespace(installer=NEXT))
+    """A lab with the node `a`, which runs Talos 1.13 and is upgraded to 1.14."""
+    monkeypatch.setattr(prepull, "NodeFacts", lambda *_: SimpleNamespace(installer=NEXT))
     async for lab in running(tmp_path):
         await of_version(lab, "v1.13.9")
         yield lab
 
 
-async def pull_installers(lab: Lab) -> dict[str, bool]:
+async def pull(lab: Lab) -> dict[str, bool]:
     node = SimpleNamespace(name="a", address=lab.named("a").hardware.address)
     topology = SimpleNamespace(nodes=[node], installs=lambda _: True, talos_of=lambda _: "v1.14.1")
-    return dict(await pulled(topology, {"a": SCHEMATIC}, lab.credentials(), Patience(timeout=60)))
+    return dict(await pull_installers(topology, {"a": SCHEMATIC}, lab.credentials(), Patience(timeout=60)))
 
 
 async def test_node_that_cannot_reach_the_registry_stops_the_upgrade(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     lab.faults.set("a", "registry-unreachable")
     shorten_pulls(monkeypatch)
-    with pytest.raises(ImageMissing, match=rf"a \(.*\): cannot pull {NEXT}: the pull timed out.*{HINT}"):
-        await pull_installers(lab)
+    with pytest.raises(InstallerPullError, match=rf"a \(.*\): cannot pull {NEXT}: the pull timed out.*{HINT}"):
+        await pull(lab)
 
 
-async def test_node_that_goes_away_during_the_pull_is_left_to_its_turn(
-    lab: Lab, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_node_lost_during_the_pull_is_left_to_its_gate(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     async def lose_power(*_: object, **__: object) -> None:
         await lab.named("a").power_off()
         raise TalosError("a", Code.DEADLINE_EXCEEDED, "no answer")
 
     monkeypatch.setattr(Client, "pull", lose_power)
-    assert await pull_installers(lab) == {"a": False}
+    assert await pull(lab) == {"a": False}

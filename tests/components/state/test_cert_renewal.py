@@ -1,4 +1,4 @@
-"""Client certificates on record that end soon, also those that came of a rotation."""
+"""Renewal of client certificates in the state, including those from a CA rotation."""
 
 import base64
 import json
@@ -8,19 +8,19 @@ from typing import Any
 import pulumi
 
 from components.state.cert_renewal import Renewal
-from components.state.deployed import SECRET
-from talos_stacks.lifecycle.rotation import generate as authorities
+from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.lifecycle.rotation.spec import AUTHORITIES
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.identity import end_of
 from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.pulumi_state import SIGNATURE_KEY
 
 NOW = datetime.now(UTC)
-LATE = NOW - timedelta(days=300)
+LONG_AGO = NOW - timedelta(days=300)
 BUNDLE = generate_secrets("v1.6")
 
 
-def plain(pair: KeyPair) -> dict[str, str]:
+def as_properties(pair: KeyPair) -> dict[str, str]:
     return {"crt": pair.crt, "key": pair.key}
 
 
@@ -29,48 +29,48 @@ def encoded(text: str) -> str:
 
 
 def secret(value: Any) -> dict[str, str]:
-    return {SECRET: "1b47061264138c4ac30d75fd1eb44270", "plaintext": json.dumps(value)}
+    return {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", "plaintext": json.dumps(value)}
 
 
-def state(made: datetime) -> list[dict[str, Any]]:
-    """What is on record after a rotation of both CAs, whose clients were made then."""
-    first = {"talosFirst": plain(BUNDLE.os), "kubernetesFirst": plain(BUNDLE.k8s)}
-    kept = authorities.made({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **first})
-    talos, kubernetes = (KeyPair(**kept[f"{kind}Pairs"][1]) for kind in AUTHORITIES)
-    client = client_certificate(talos, now=made)
-    kept["talosClient"] = plain(client)
-    kept["kubernetesClient"] = plain(client_certificate(kubernetes, "system:masters", "admin", now=made))
+def state(issued: datetime) -> list[dict[str, Any]]:
+    """Return the state after a rotation of both CAs, with client certificates issued at that time."""
+    originals = {"talosFirst": as_properties(BUNDLE.os), "kubernetesFirst": as_properties(BUNDLE.k8s)}
+    outputs = generate.made({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **originals})
+    talos, kubernetes = (KeyPair(**outputs[f"{kind}Pairs"][1]) for kind in AUTHORITIES)
+    client = client_certificate(talos, now=issued)
+    outputs["talosClient"] = as_properties(client)
+    outputs["kubernetesClient"] = as_properties(client_certificate(kubernetes, "system:masters", "admin", now=issued))
     applied = {
         "clientConfiguration": {"clientCertificate": encoded(client.crt), "clientKey": secret(encoded(client.key))}
     }
     return [
         {
             "type": "talos-lifecycle:index:RotatedSecrets",
-            "outputs": {name: secret(each) for name, each in kept.items()},
+            "outputs": {name: secret(value) for name, value in outputs.items()},
         },
         {"type": "talos:machine/configurationApply:ConfigurationApply", "inputs": applied},
     ]
 
 
-def test_clients_of_rotated_cas_are_made_anew_wherever_the_state_has_them() -> None:
+def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> None:
     renewal = Renewal()
-    migrated = renewal.migrate(pulumi.StateMigrationArgs("urn", state(LATE)))
+    migrated = renewal.migrate(pulumi.StateMigrationArgs("urn", state(LONG_AGO)))
     assert renewal.done and migrated is not None
     rotated, applied = migrated.new_state
     talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in AUTHORITIES)
-    assert all(end_of(each["crt"]) > NOW + timedelta(days=364) for each in (talos, kubernetes))
+    assert all(end_of(client["crt"]) > NOW + timedelta(days=364) for client in (talos, kubernetes))
     configuration = applied["inputs"]["clientConfiguration"]
     assert configuration["clientCertificate"] == encoded(talos["crt"])
     assert json.loads(configuration["clientKey"]["plaintext"]) == encoded(talos["key"])
 
 
-def test_clients_that_last_are_left_alone() -> None:
+def test_fresh_certificates_are_not_renewed() -> None:
     renewal = Renewal()
     assert renewal.migrate(pulumi.StateMigrationArgs("urn", state(NOW))) is None and not renewal.done
 
 
 def with_kubeconfig(ca: KeyPair) -> list[dict[str, Any]]:
-    """What is on record of machine secrets, and of a kubeconfig that was made with a CA a while ago."""
+    """Return a state with machine secrets, and a kubeconfig that this CA issued 300 days ago."""
     client = client_certificate(BUNDLE.os)
     secrets = {
         "clientConfiguration": {"clientCertificate": encoded(client.crt), "clientKey": secret(encoded(client.key))},
@@ -83,18 +83,18 @@ def with_kubeconfig(ca: KeyPair) -> list[dict[str, Any]]:
             }
         ),
     }
-    administrator = client_certificate(ca, "system:masters", "admin", now=LATE)
-    parts = {"caCertificate": ca.crt, "clientCertificate": administrator.crt, "clientKey": administrator.key}
-    known = {name: encoded(text) for name, text in parts.items()}
-    raw = f"users: [{{user: {{client-certificate-data: {known['clientCertificate']}}}}}]"
-    outputs = {"kubeconfigRaw": secret(raw), "kubernetesClientConfiguration": secret(known)}
+    admin = client_certificate(ca, "system:masters", "admin", now=LONG_AGO)
+    parts = {"caCertificate": ca.crt, "clientCertificate": admin.crt, "clientKey": admin.key}
+    kubernetes_client = {name: encoded(text) for name, text in parts.items()}
+    raw = f"users: [{{user: {{client-certificate-data: {kubernetes_client['clientCertificate']}}}}}]"
+    outputs = {"kubeconfigRaw": secret(raw), "kubernetesClientConfiguration": secret(kubernetes_client)}
     return [
         {"type": "talos:machine/secrets:Secrets", "outputs": secrets},
         {"type": "talos:cluster/kubeconfig:Kubeconfig", "outputs": outputs},
     ]
 
 
-def test_the_kubeconfig_gets_a_new_certificate_of_the_ca_on_record() -> None:
+def test_kubeconfig_certificate_is_renewed_with_the_deployed_ca() -> None:
     migrated = Renewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(BUNDLE.k8s)))
     assert migrated is not None
     outputs = migrated.new_state[1]["outputs"]
@@ -103,6 +103,6 @@ def test_the_kubeconfig_gets_a_new_certificate_of_the_ca_on_record() -> None:
     assert certificate in outputs["kubeconfigRaw"]["plaintext"]
 
 
-def test_a_kubeconfig_of_a_ca_that_is_not_on_record_is_left_alone() -> None:
+def test_kubeconfig_from_another_ca_is_not_renewed() -> None:
     other = generate_secrets("v1.6").k8s
     assert Renewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(other))) is None

@@ -1,17 +1,17 @@
-"""The migration of node endpoints tells whether it changed the state, which `plan` and `replace` depend on."""
+"""The endpoint migration reports whether it changed the state, which `plan` and `replace` depend on."""
 
 import pulumi
 import pytest
 
 from components.state.endpoint_migration import Ways
-from talos_stacks.clients.talos import address_map as ways
+from talos_stacks.clients.talos import address_map
 from talos_stacks.topology import load
 from tests.e2e.support.small import small
 
 
 @pytest.mark.parametrize("is_open", [True, False])
-def test_opening_the_gateway_is_one_migration(is_open, monkeypatch):
-    monkeypatch.setattr(ways, "_WAYS", {})
+def test_opening_the_gateway_migrates_the_state_once(is_open, monkeypatch):
+    monkeypatch.setattr(address_map, "_ENDPOINTS", {})
     cluster = small("scaleway")
     cluster["platform"]["talosApi"] = {"open": is_open}
     topology = load(cluster)

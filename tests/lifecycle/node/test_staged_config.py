@@ -11,7 +11,7 @@ import pulumi
 import pytest
 import yaml
 
-from components.rollout import scheduler as turns
+from components.rollout import health
 from components.rollout.hooks import Rollout
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.polling import Patience
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 def without_an_engine(monkeypatch: pytest.MonkeyPatch) -> None:
     for kind in ("resource", "error"):
         monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
-    monkeypatch.setattr(turns, "LOOK", Patience(timeout=0.5))
+    monkeypatch.setattr(health, "QUICK_PROBE", Patience(timeout=0.5))
 
 
 def changed(way: Way, value: str) -> str:

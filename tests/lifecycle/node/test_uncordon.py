@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.errors import Refused
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.services import kubelet
-from tests.components.rollout.test_hooks import stack
+from tests.components.rollout.support import lab_topology
 from tests.lifecycle.kubernetes_upgrade.test_spec import api
 from tests.lifecycle.node.test_staged_config import changed
 from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, Way
@@ -53,7 +53,7 @@ def config_hooks(lab, **settings):
         for name, role in (dict.fromkeys(PLANES, "controlplane") | {"w1": "worker"}).items()
     ]
     network = {"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "eth0"}
-    topology = stack(network=network, nodes=nodes, rollout=settings)
+    topology = lab_topology(network=network, nodes=nodes, rollout=settings)
     rollout = Rollout(topology, {"w1": SCHEMATIC}, pulumi.Output.from_input(lab.credentials()))
     return rollout.configuration_gates(pulumi.ResourceHook("impact", lambda _: None))
 

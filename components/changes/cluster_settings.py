@@ -1,0 +1,57 @@
+"""Rules for the cluster's contract, subnets, name and endpoint."""
+
+from collections.abc import Iterator
+
+from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
+
+from .change import StackChange
+
+
+def check_contract(change: StackChange) -> Iterator[Finding]:
+    """Reject a different Talos version contract."""
+    old, new = change.state.contract, str(change.topology.versions.contract)
+    if old not in ("", new):
+        yield Finding.at(
+            ("versions", "contract"),
+            new,
+            f"is not the contract that this cluster was created with ({old}); it selects defaults and never changes",
+            f"restore {old}; to upgrade Talos, change versions.talos",
+        )
+
+
+def check_subnets(change: StackChange) -> Iterator[Finding]:
+    """Reject different pod or service subnets. All nodes have the same, so one control plane is compared."""
+    network = change.topology.network
+    subnets = {"podSubnets": network.pod_subnets, "serviceSubnets": network.service_subnets}
+    for old, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:
+        for field in changed_bootstrap_fields(old.text, change.render_text(node)):
+            section, _, key = field.path.rpartition(".")
+            if section == "cluster.network" and key in subnets:
+                yield Finding.at(
+                    ("network", key),
+                    ", ".join(map(str, subnets[key])),
+                    f"is not what this cluster was created with; {field.consequence}",
+                    "restore the previous value",
+                )
+
+
+def check_name(change: StackChange) -> Iterator[Finding]:
+    """Warn of what a new cluster name changes on the platform. `config_impact` reports the machine config's field."""
+    old, new = next((node.cluster_name for node in change.state.nodes.values()), ""), change.topology.name
+    if change.platform.renamed and old not in ("", new):
+        message = f"is not the name that this cluster was created with ({old}): {change.platform.renamed}"
+        yield Finding.at(("name",), new, message, f"restore {old}, unless this is intended")
+
+
+def check_endpoint(change: StackChange) -> Iterator[Finding]:
+    """Warn that the kubeconfig output keeps the old endpoint."""
+    urn, old = change.state.kubeconfig or ("", "")
+    new = change.topology.endpoint.url
+    if old not in ("", new) and f"endpoint: {old}\n" not in change.render_text(change.topology.bootstrap):
+        yield Finding.at(
+            ("endpoint",),
+            new,
+            f"is not the endpoint in the kubeconfig output ({old}), which is created only once",
+            f"to recreate it after this update, run `pulumi state delete --force '{urn}'` and then `up` again",
+        )

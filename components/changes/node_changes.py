@@ -1,0 +1,141 @@
+"""Rules for nodes that are removed, renamed, or given another role or address."""
+
+from collections.abc import Iterator, Sequence
+
+from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.topology import Node
+
+from ..state.deployed import AppliedConfig
+from .change import StackChange
+from .messages import name_list
+from .node_removal import describe_removal_steps
+
+_MANUAL = "docs/operations.md, Retiring a node"
+_ROLE_IS_FIXED = "a node keeps its role until it is reset"
+
+
+def check_missing_nodes(change: StackChange) -> Iterator[Finding]:
+    """Reject a node whose entry was deleted. That may be a mistake, and the machine would be wiped."""
+    accounted_for = [*_retiring(change), *(old for old, _ in _renamed(change))]
+    missing = [node for node in _absent(change) if node not in accounted_for]
+    control_planes = [node for node in missing if node.is_controlplane]
+    total = sum(node.is_controlplane for node in change.state.nodes.values())
+    if len(control_planes) == 1:
+        yield _missing(control_planes, f"one of the {total} control planes of this cluster and an etcd member")
+    elif control_planes:
+        yield Finding.at(
+            ("nodes",),
+            NOTHING,
+            f"{join_names(map(_label, control_planes))} are missing, but are {len(control_planes)} of the {total}"
+            " control planes of this cluster and etcd members, and etcd stops without quorum",
+            f"restore their entries; retire control planes one at a time, with `retire: true` ({_MANUAL})",
+        )
+    if workers := [node for node in missing if not node.is_controlplane]:
+        yield _missing(workers, "a worker of this cluster" if len(workers) == 1 else "workers of this cluster")
+
+
+def check_retiring_nodes(change: StackChange) -> Iterator[Finding]:
+    """Reject retiring a node without a Membership, because deleting that resource is what removes the node."""
+    for node in change.topology.retiring:
+        if node.name in change.state.nodes and node.name not in change.state.memberships:
+            yield Finding.at(
+                (*change.topology.place_of(node), "retire"),
+                True,
+                f"cannot be applied yet: the state has no Membership resource for {node.name}",
+                "remove `retire: true`, run `up`, then set it again",
+            )
+
+
+def check_roles(change: StackChange) -> Iterator[Finding]:
+    """Reject turning a worker into a control plane, or the reverse."""
+    for old, node in change.existing_nodes:
+        if old.is_controlplane is not node.is_controlplane:
+            role = "controlplane, and an etcd member" if old.is_controlplane else "worker"
+            yield Finding.at(
+                (*change.topology.place_of(node), "role"),
+                node.role,
+                f"is not the role that {node.name} was installed with ({role}); {_ROLE_IS_FIXED}",
+                f"restore the role; to change it, retire the node and add it as a new one ({_MANUAL})",
+            )
+
+
+def check_addresses(change: StackChange) -> Iterator[Finding]:
+    """Reject a new address for a node, unless the platform assigns the addresses."""
+    for old, node in change.existing_nodes:
+        if change.platform.readdressed and old.address != str(node.address):
+            yield Finding.at(
+                (*change.topology.place_of(node), "address"),
+                str(node.address),
+                f"is not the current address of {node.name} ({old.address}); a node is identified by its address, and"
+                f" {change.platform.readdressed}",
+                f"restore {old.address}; to change the address, retire the node and then add a new one ({_MANUAL})",
+            )
+
+
+def check_reused_addresses(change: StackChange) -> Iterator[Finding]:
+    """Reject a new node at a removed worker's address, unless it is the same machine with the same role."""
+    for old, node in _renamed(change):
+        if reason := change.platform.made_anew or (_ROLE_IS_FIXED if node.is_controlplane else ""):
+            yield Finding.at(
+                (*change.topology.place_of(node), "address"),
+                str(node.address),
+                f"of {node.name} still belongs to {old.name}, which is being removed: {reason}",
+                f"restore {old.name}, or retire it first and add {node.name} in the next update ({_MANUAL})",
+            )
+
+
+def check_renamed_workers(change: StackChange) -> Iterator[Finding]:
+    """Warn that a renamed worker is not drained."""
+    for old, node in _renamed(change):
+        yield Finding.at(
+            (*change.topology.place_of(node), "name"),
+            node.name,
+            f"renames {old.name} ({old.address}), which keeps running: its pods restart without a drain, and the Node"
+            f" {old.name} is deleted",
+            f"to drain and reset the node, retire {old.name} first and add {node.name} in the next update",
+        )
+
+
+def describe_removals(change: StackChange) -> Iterator[str]:
+    """Describe the removal of each retiring node, in the order of the update."""
+    topology, state = change.topology, change.state
+    for old in sorted(_retiring(change), key=lambda node: node.is_controlplane):
+        steps = describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
+        yield f"{_label(old)} is removed at the end of the update: {steps}{change.platform.leaves}"
+    for node in topology.retiring:
+        if node.name not in state.nodes.keys() | state.memberships:
+            yield f"{node.name} is retired: you can delete its entry"
+
+
+def _absent(change: StackChange) -> list[AppliedConfig]:
+    """Return the deployed nodes that the topology no longer keeps, sorted by name."""
+    later = change.topology.move.later if change.topology.move else ()
+    names = {node.name for node in (*change.topology.nodes, *later)}
+    return [node for name, node in sorted(change.state.nodes.items()) if name not in names]
+
+
+def _retiring(change: StackChange) -> list[AppliedConfig]:
+    names = {node.name for node in change.topology.retiring}
+    return [node for node in _absent(change) if node.name in names]
+
+
+def _renamed(change: StackChange) -> list[tuple[AppliedConfig, Node]]:
+    """Return each absent worker together with the new node that has its address."""
+    workers = {old.address: old for old in _absent(change) if not old.is_controlplane}
+    new = [node for node in change.topology.nodes if node.name not in change.state.nodes]
+    return [(workers[str(node.address)], node) for node in new if str(node.address) in workers]
+
+
+def _missing(nodes: Sequence[AppliedConfig], description: str) -> Finding:
+    """Return the error for missing nodes that could all retire in one update."""
+    verb, entries, them = ("is", "its entry", "it") if len(nodes) == 1 else ("are", "their entries", "them")
+    return Finding.at(
+        ("nodes",),
+        NOTHING,
+        f"{name_list(map(_label, nodes))} {verb} missing, but {verb} {description}",
+        f"restore {entries}; to retire {them}, set `retire: true` there and run `up` ({_MANUAL})",
+    )
+
+
+def _label(node: AppliedConfig) -> str:
+    return f"{node.name} ({node.address})"

@@ -1,0 +1,109 @@
+"""The steps that run before and after the Talos provider applies a node's machine config."""
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import pulumi
+
+from talos_stacks.clients.talos import ApplyMode, vip
+from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.lifecycle.node.spec import Machine, Outage
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.machineconfig.impact import Impact, effects_of
+from talos_stacks.topology import KubeadmNode, Node, Topology
+
+from ..changes.config_impact import ApplyInputs, config_in
+from ..state.deployed import AppliedConfig
+from .dry_run import check_configuration
+from .first_configuration import leave_maintenance_mode
+from .health import GetCredentials, HealthProbe
+from .image_drift import check_image_drift
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node.config_change import ConfigChange  # not needed in a preview
+
+_REBOOTING_MODES = ("auto", "reboot")
+"""The values of ``rollout.applyMode`` that allow a reboot."""
+
+
+class ConfigApplySteps:
+    """Prepares each node for its ConfigurationApply, and uncordons it afterwards."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        control_planes: Sequence[Node | KubeadmNode],
+        applied: Mapping[str, AppliedConfig],
+        probe: HealthProbe,
+        credentials: GetCredentials,
+        patience: Patience,
+    ) -> None:
+        """``control_planes`` includes those that are leaving. ``applied`` has the configs in the state, by node."""
+        self._topology = topology
+        self._control_planes = control_planes
+        self._applied = applied
+        self._probe = probe
+        self._credentials = credentials
+        self._patience = patience
+        self._changes: dict[str, ConfigChange] = {}
+
+    async def is_installer_only(self, node: Node, inputs: ApplyInputs) -> bool:
+        """Return whether only the installer image changes. A running node never reads it, so this needs no slot.
+
+        The node must also run the config in the state, because reverting a manual edit could reboot it.
+        """
+        from talos_stacks.lifecycle.node.config_change import has_config
+
+        applied = self._applied.get(node.name)
+        if applied is None or not applied.differs_by_installer_only(await config_in(inputs)):
+            return False
+        return await has_config(Machine.of(node), applied.text, await self._credentials())
+
+    async def configure_if_new(self, node: Node, inputs: ApplyInputs) -> bool:
+        """Wait for the node, and take it out of maintenance mode if the provider would not. Return if it was new."""
+        is_new = await self._probe.wait_for_response(node)
+        if is_new:
+            await leave_maintenance_mode(node, inputs, await self._credentials(), self._patience)
+        return is_new
+
+    async def prepare(self, node: Node, inputs: ApplyInputs) -> None:
+        """Check the new config, reboot into it if needed, and move the VIP away. The node must hold a rollout slot."""
+        from talos_stacks.lifecycle.node.config_change import ConfigChange
+
+        topology, mode = self._topology, self._topology.rollout.apply_mode
+        is_new = await self.configure_if_new(node, inputs)
+        config, credentials = await config_in(inputs), await self._credentials()
+        fields = task_fields(topology, node, self._control_planes)
+        task = Outage(**fields, accept_quorum_loss=topology.rollout.accept_quorum_loss)
+        change = ConfigChange(task, config, credentials, self._patience)
+        if not is_new:
+            self._changes[node.name] = change
+            if not topology.move and (applied := self._applied.get(node.name)):
+                await check_image_drift(node, applied.text, config, credentials, self._patience)
+        if mode in _REBOOTING_MODES:
+            if not await change.reboot_if_needed(topology.talos_of(node), for_any_change=mode == "reboot"):
+                await self._probe.wait_until_safe_to_reboot(node)
+        elif not is_new:
+            await check_configuration(node, config, ApplyMode[mode.upper()], credentials, self._patience)
+        if node.is_controlplane and mode != "staged":
+            await self._hand_off_vip(node, config)
+
+    def must_become_ready(self, node: Node) -> bool:
+        """Return whether `prepare` rebooted the node while it was ready."""
+        return node.name in self._changes and self._changes[node.name].must_become_ready
+
+    async def uncordon(self, node: Node, *, wait: bool) -> None:
+        """Remove a cordon that `prepare` did not remove. ``wait`` gives the Kubernetes API the full timeout."""
+        change = self._changes.pop(node.name, None)
+        if change and not await change.uncordon(wait=wait):
+            pulumi.log.warn(f"{node.name}: may still be cordoned; if so, run `kubectl uncordon {node.name}`")
+
+    async def _hand_off_vip(self, node: Node, config: str) -> None:
+        """Move the VIP to another control plane if this config can restart the node's API server."""
+        applied = self._applied.get(node.name)
+        if applied is None or sum(peer.name in self._applied for peer in self._topology.controlplanes) < 2:
+            return
+        effects = effects_of(applied.text, config, self._topology.talos_of(node).minor)
+        if any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects):
+            async with self._patience.fleet(await self._credentials()) as fleet:
+                await vip.hand_off(fleet, node, self._patience)

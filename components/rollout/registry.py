@@ -1,0 +1,24 @@
+"""The resources of each node, for the code that orders them."""
+
+from dataclasses import dataclass, field
+
+import pulumi
+
+from ..nodes.base import ProvisionedNode
+
+
+@dataclass
+class NodeRegistry:
+    """Resources by node name, added as the program declares them.
+
+    Read it only in hooks and late dependencies. These run after the program has declared every node.
+    """
+
+    machines: dict[str, ProvisionedNode] = field(default_factory=dict)
+    configs: dict[str, pulumi.Output[str]] = field(default_factory=dict)
+    memberships: dict[str, pulumi.Resource] = field(default_factory=dict)
+    releases: dict[str, pulumi.Resource] = field(default_factory=dict)
+    """A node whose installer image comes from a patch has no Release."""
+    applies: dict[str, pulumi.CustomResource] = field(default_factory=dict)
+    kubernetes: pulumi.Resource | None = None
+    """The Kubernetes resource of a running cluster. None in a new cluster, where it comes after the applies."""

@@ -1,0 +1,100 @@
+"""Prepare a running node for a new machine config: drain and reboot it if the config needs that.
+
+Left to the apply, Talos would reboot at once with all pods on the node, or from 1.14 on not reboot at all.
+"""
+
+from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
+from talos_stacks.clients.talos.conditions import Unmet
+from talos_stacks.clients.talos.errors import SILENT
+from talos_stacks.clients.talos.polling import Patience, label, until_met
+from talos_stacks.lifecycle.node.spec import Machine, Outage
+from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
+from talos_stacks.machineconfig.impact import Impact, effects_of
+from talos_stacks.versions import Version, read_version
+
+_QUICK_PROBE = Patience(timeout=5)
+
+
+class ConfigChange:
+    """A pending config change of one node."""
+
+    def __init__(self, task: Outage, config: str, credentials: Credentials, patience: Patience) -> None:
+        self._task = task
+        self._config = config
+        self._credentials = credentials
+        self._patience = patience
+        self._is_uncordoned = False
+        self.must_become_ready = False
+        """Whether the node was rebooted while it was ready, and so has to be ready again afterwards."""
+
+    async def reboot_if_needed(self, talos: Version, *, for_any_change: bool) -> bool:
+        """Stage the config and reboot the node if that is needed. The apply that follows then changes nothing.
+
+        Args:
+            talos: The Talos version to assume if the node's own cannot be parsed.
+            for_any_change: Reboot even for a change that Talos can apply live.
+
+        Returns:
+            False if the node cannot report whether it needs a reboot, so that the apply may still cause one.
+        """
+        reasons = await self._find_reboot_reasons(talos, for_any_change=for_any_change)
+        if reasons is None:
+            return False
+        if reasons:
+            report = self._patience.report
+            report(f"{label(self._task.machine)}: its configuration needs a reboot: {', '.join(reasons)}")
+            self.must_become_ready = await configure(self._task, self._config, self._credentials, report)
+        # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
+        await self.uncordon(wait=bool(reasons))
+        return True
+
+    async def uncordon(self, *, wait: bool) -> bool:
+        """Remove the cordon of this or an interrupted update, and return whether it is known to be gone.
+
+        With ``wait``, the Kubernetes API gets the full timeout instead of a few seconds.
+        """
+        if not self._is_uncordoned:
+            patience = self._patience if wait else _QUICK_PROBE
+            self._is_uncordoned = await let_pods_come(self._task, self._credentials, patience)
+        return self._is_uncordoned
+
+    async def _find_reboot_reasons(self, talos: Version, *, for_any_change: bool) -> list[str] | None:
+        """Return the config paths that need a reboot, or None if that is unknown.
+
+        An interrupted update may have left the node rebooting. It is queried once it is back.
+        """
+        machine = self._task.machine
+
+        async def query() -> list[str] | Unmet | None:
+            client = await fleet.client(machine)
+            try:
+                if (await client.machine_status()).stage.ends:
+                    hint = "check its console; if it hangs, power-cycle it"
+                    return Unmet("the node is shutting down", hint, "the node to finish rebooting")
+                dry_run = await client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True)
+                running = read_version((await client.version()).tag) or talos
+                effects = effects_of(await client.machine_configuration(), self._config, running.minor)
+            except TalosError as error:
+                if error.code is Code.INVALID_ARGUMENT:
+                    raise
+                if error.code in SILENT:
+                    return Unmet(error.message, error.cure, "the node to report whether the change needs a reboot")
+                return None  # The node was reset, or its current config is what needs fixing.
+            reasons = [effect.place for effect in effects if effect.impact is Impact.REBOOT]
+            if not reasons and for_any_change:
+                reasons = [effect.place for effect in effects]
+            if not reasons and dry_run.mode is ApplyMode.REBOOT:
+                reasons = ["reported by Talos"]
+            return reasons
+
+        async with self._patience.fleet(self._credentials) as fleet:
+            return await until_met(machine, query, self._patience)
+
+
+async def has_config(machine: Machine, config: str, credentials: Credentials) -> bool:
+    """Return whether the node responds, and runs exactly this config."""
+    try:
+        async with _QUICK_PROBE.fleet(credentials) as fleet:
+            return await (await fleet.client(machine)).machine_configuration() == config
+    except TalosError:
+        return False

@@ -1,0 +1,145 @@
+"""Compare an edited lab stack file with the state of a deployed lab stack."""
+
+import copy
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pulumi
+import yaml
+
+from components.changes.analysis import Severity, analyze
+from components.changes.change import StackChange
+from components.nodes.base import Words
+from components.state.deployed import Record
+from talos_stacks.findings import Finding
+from talos_stacks.machineconfig import Plan, make_plan
+from talos_stacks.machineconfig.checks.configuration import made
+from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.pulumi_state import SIGNATURE_KEY
+
+ROOT = Path(__file__).parents[3]
+PARENT = "urn:pulumi:lab::talos-stacks::talos-stacks:index:Cluster$talos-stacks:index:BringUp"
+PLATFORM = Words(leaves="; it is yours", readdressed="it keeps the old one", renamed="its pool is another one")
+
+Edit = Callable[[Any], Any]
+"""Changes the ``cluster`` section of a stack file in place."""
+
+
+def unchanged(cluster: Any) -> None:
+    """The edit that changes nothing."""
+
+
+def lab_plan(edit: Edit = unchanged, patches: Path = ROOT / "patches") -> Plan:
+    cluster = yaml.safe_load((ROOT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
+    edit(cluster)
+    return make_plan(cluster, patches=patches)
+
+
+def deployed_resources(
+    plan: Plan,
+    *,
+    bootstrapped: bool = True,
+    contract: str | None = "v1.13",
+    talos: str | None = "v1.13.9",
+    memberships: bool = True,
+) -> list[dict[str, Any]]:
+    """Return the state after deploying a plan. ``talos`` is the version in each Release; None leaves them out."""
+
+    def resource(kind: str, name: str, **properties: Any) -> dict[str, Any]:
+        return {"urn": f"{PARENT}${kind}::{name}", "type": kind, **properties}
+
+    topology = plan.topology
+    resources: list[dict[str, Any]] = [{"urn": f"{PARENT}::bring-up", "type": "talos-stacks:index:BringUp"}]
+    facts = {"importFrom": topology.secrets.import_from or "", "architecture": topology.architecture}
+    resources[0] |= {"outputs": {"contract": contract, **facts}} if contract else {}
+    for node in topology.nodes:
+        if memberships:
+            resources.append(resource("talos-lifecycle:index:Membership", node.name))
+        config = made(topology, node, plan.patches[node.name])
+        assert not isinstance(config, Finding)
+        plaintext = yaml.safe_dump(config.text, default_style='"', width=10**9).strip()
+        secret = {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", "plaintext": plaintext}
+        inputs = {"node": str(node.address), "machineConfigurationInput": secret}
+        resources.append(resource("talos:machine/configurationApply:ConfigurationApply", node.name, inputs=inputs))
+        if talos:
+            outputs = {"version": talos, "schematic": plan.schematics[node.name].id}
+            resources.append(resource("talos-lifecycle:index:Release", node.name, outputs=outputs))
+    if bootstrapped:
+        client = {"kubernetesClientConfiguration": {"host": topology.endpoint.url}}
+        resources += [
+            resource(
+                "talos:machine/bootstrap:Bootstrap", "bootstrap", inputs={"node": str(topology.bootstrap.address)}
+            ),
+            resource("talos:cluster/kubeconfig:Kubeconfig", "kubeconfig", outputs=client),
+        ]
+    return resources
+
+
+def read_state(resources: list[dict[str, Any]]) -> Record:
+    state = Record()
+    state.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(resources)))
+    return state
+
+
+def change_of(
+    edit: Edit = unchanged,
+    *,
+    deployed: Plan | None = None,
+    patches: Path = ROOT / "patches",
+    imported: SecretsSource | None = None,
+    **state_options: Any,
+) -> StackChange:
+    """Return the change from the ``deployed`` plan, by default the lab's, to the edited stack file."""
+    state = read_state(deployed_resources(deployed or lab_plan(), **state_options))
+    return StackChange(state, lab_plan(edit, patches), PLATFORM, imported)
+
+
+def errors(change: StackChange) -> list[str]:
+    return analyze(change, Severity.ERROR)
+
+
+def warnings(change: StackChange) -> list[str]:
+    return analyze(change, Severity.WARNING)
+
+
+def notes(change: StackChange) -> list[str]:
+    return analyze(change, Severity.NOTE)
+
+
+def errors_for(edit: Edit, **options: Any) -> list[str]:
+    return errors(change_of(edit, **options))
+
+
+def warnings_for(edit: Edit, **options: Any) -> list[str]:
+    """Return the warnings for an edit that must have no errors."""
+    change = change_of(edit, **options)
+    assert errors(change) == []
+    return warnings(change)
+
+
+def notes_for(edit: Edit, **options: Any) -> list[str]:
+    """Return the notes for an edit that must have no errors or warnings."""
+    change = change_of(edit, **options)
+    assert (errors(change), warnings(change)) == ([], [])
+    return notes(change)
+
+
+def versions(**values: str) -> Edit:
+    return lambda cluster: cluster["versions"].update(values)
+
+
+def network(**values: Any) -> Edit:
+    return lambda cluster: cluster["network"].update(values)
+
+
+def without(*names: str) -> Edit:
+    return lambda cluster: cluster.update(nodes=[node for node in cluster["nodes"] if node["name"] not in names])
+
+
+def edit_node(index: int, **values: str | bool) -> Edit:
+    return lambda cluster: cluster["nodes"][index].update(values)
+
+
+def combined(*edits: Edit) -> Edit:
+    return lambda cluster: [edit(cluster) for edit in edits]

@@ -1,0 +1,51 @@
+"""What a preview reports about a change of the bootstrap manifests."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from components.changes.manifests import _report
+
+CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: hello}\ndata: {a: b}\n"
+
+
+@pytest.fixture
+def logged(monkeypatch):
+    lines = []
+    monkeypatch.setattr("pulumi.log.info", lines.append)
+    return lines
+
+
+async def report(old, new, old_talos="v1.13.9", **outputs):
+    old_inputs, new_inputs = {"talos": old_talos, "manifests": old}, {"talos": "v1.13.9", "manifests": new}
+    await _report(SimpleNamespace(old_inputs=old_inputs, new_inputs=new_inputs, old_outputs=outputs))
+
+
+async def test_preview_lists_changed_manifests_and_pruned_objects(logged):
+    two_objects = f"{CONFIG_MAP}---\n{CONFIG_MAP.replace('hello', 'more')}"
+    old = {"a": two_objects, "b": CONFIG_MAP.replace("hello", "b"), "c": "digest"}
+    await report(old, {"a": CONFIG_MAP, "d": CONFIG_MAP}, drift={"Secret x/y": "is in no manifest"})
+    pruned = "; deleted from Kubernetes, unless another manager has taken it over: "
+    assert logged == [
+        f"manifest a: changed{pruned}ConfigMap more",
+        f"manifest b: removed{pruned}ConfigMap b",
+        f"manifest c: removed{pruned}its objects",
+        "manifest d: added",
+        "Secret x/y is in no manifest",
+    ]
+
+
+async def test_objects_from_before_talos_1_13_are_reported_as_kept(logged):
+    await report({"b": CONFIG_MAP}, {}, old_talos="v1.12.4")
+    reason = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"
+    assert logged == [f"manifest b: removed; {reason}: ConfigMap hello"]
+
+
+async def test_first_sync_warns_only_in_a_running_cluster(monkeypatch):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    for is_bootstrapped in (True, False):
+        inputs = {"living": is_bootstrapped, "manifests": {"a": CONFIG_MAP}}
+        await _report(SimpleNamespace(old_inputs=None, new_inputs=inputs, old_outputs=None))
+    (warning,) = warnings
+    assert "for the first time: changes that Talos never applied are applied now" in warning

@@ -1,0 +1,142 @@
+"""Removing and renaming nodes, and changing their role or address."""
+
+from dataclasses import replace
+
+import pytest
+
+from components.changes.change import StackChange
+from components.changes.node_removal import describe_replacement
+from tests.components.changes.support import (
+    PLATFORM,
+    change_of,
+    combined,
+    deployed_resources,
+    edit_node,
+    errors,
+    errors_for,
+    lab_plan,
+    notes,
+    notes_for,
+    read_state,
+    warnings,
+    without,
+)
+
+
+@pytest.mark.parametrize(
+    ("edit", "message"),
+    [
+        (
+            without("lab-controlplane-02"),
+            "nodes: lab-controlplane-02 (127.0.10.12) is missing, but is one of the 3 control planes",
+        ),
+        (
+            without("lab-controlplane-01", "lab-controlplane-02"),
+            "nodes: lab-controlplane-01 (127.0.10.11) and lab-controlplane-02 (127.0.10.12) are missing",
+        ),
+        (edit_node(0, name="lab-controlplane-09"), "nodes: lab-controlplane-01 (127.0.10.11) is missing"),
+        (edit_node(1, name="lab-controlplane-2x"), "nodes: lab-controlplane-02 (127.0.10.12) is missing"),
+        (
+            without("lab-worker-01"),
+            "nodes: lab-worker-01 (127.0.10.21) is missing, but is a worker of this cluster; restore its entry; to"
+            " retire it, set `retire: true` there and run `up`",
+        ),
+        (
+            without("lab-worker-01", "lab-worker-02"),
+            "nodes: lab-worker-01 (127.0.10.21) and lab-worker-02 (127.0.10.22) are missing, but are workers of this",
+        ),
+        (
+            edit_node(2, role="worker"),
+            "nodes[2].role: worker is not the role that lab-controlplane-03 was installed with (controlplane",
+        ),
+        (
+            edit_node(3, role="controlplane"),
+            "nodes[3].role: controlplane is not the role that lab-worker-01 was installed with (worker)",
+        ),
+        (
+            edit_node(1, address="127.0.10.19"),
+            "nodes[1].address: 127.0.10.19 is not the current address of lab-controlplane-02 (127.0.10.12)",
+        ),
+        (
+            edit_node(4, address="127.0.10.29"),
+            "nodes[4].address: 127.0.10.29 is not the current address of lab-worker-02 (127.0.10.22)",
+        ),
+    ],
+)
+def test_unsupported_node_change_is_rejected_with_path_and_value(edit, message):
+    (error,) = errors_for(edit)
+    assert error.startswith(message)
+
+
+def test_missing_nodes_are_sorted_by_name():
+    state = read_state(deployed_resources(lab_plan())[::-1])
+    (error,) = errors(StackChange(state, lab_plan(without("lab-controlplane-02", "lab-controlplane-01")), PLATFORM))
+    assert error.startswith(
+        "nodes: lab-controlplane-01 (127.0.10.11) and lab-controlplane-02 (127.0.10.12) are missing"
+    )
+
+
+def test_retiring_worker_note_lists_the_steps_in_order():
+    assert notes_for(edit_node(3, retire=True)) == [
+        "lab-worker-01 (127.0.10.21) is removed at the end of the update: it is drained (up to 300 s), the machine is"
+        " reset, its Node is deleted; it is yours"
+    ]
+
+
+def test_retiring_control_plane_is_listed_last_with_the_quorum():
+    worker, control_plane = notes_for(combined(edit_node(1, retire=True), edit_node(4, retire=True)))
+    assert worker.startswith("lab-worker-02 (127.0.10.22) is removed")
+    assert control_plane.startswith(
+        "lab-controlplane-02 (127.0.10.12) is removed at the end of the update: it is drained"
+    )
+    assert "it leaves etcd (remaining members: 2, quorum: 2), the machine is reset" in control_plane
+
+
+def test_replacement_is_described_as_removal_and_rejoin():
+    topology = lab_plan().topology
+    assert describe_replacement(topology, "lab-controlplane-02") == (
+        "lab-controlplane-02 (127.0.10.12) is removed, and rejoins as a new machine: it is drained (up to 300 s), it"
+        " leaves etcd (remaining members: 2, quorum: 2), the machine is reset, its Node is deleted"
+    )
+    assert "etcd" not in describe_replacement(topology, "lab-worker-01")
+
+
+def test_note_suggests_deleting_the_entry_of_a_retired_node():
+    change = change_of(edit_node(1, retire=True), deployed=lab_plan(without("lab-controlplane-02")))
+    assert errors(change) == [] and notes(change) == ["lab-controlplane-02 is retired: you can delete its entry"]
+
+
+def test_node_without_a_membership_cannot_retire():
+    (error,) = errors_for(edit_node(1, retire=True), memberships=False)
+    assert error.startswith(
+        "nodes[1].retire: true cannot be applied yet: the state has no Membership resource for lab-controlplane-02"
+    )
+
+
+def test_node_index_in_a_path_counts_retiring_nodes():
+    (error,) = errors_for(combined(edit_node(1, retire=True), edit_node(3, address="127.0.10.29")))
+    assert error.startswith("nodes[3].address: 127.0.10.29 is not the current address of lab-worker-01")
+
+
+def test_renamed_worker_keeps_its_machine_with_a_warning():
+    change = change_of(edit_node(4, name="lab-worker-2x"))
+    assert errors(change) == [] and notes(change) == []
+    assert warnings(change) == [
+        "nodes[4].name: lab-worker-2x renames lab-worker-02 (127.0.10.22), which keeps running: its pods restart"
+        " without a drain, and the Node lab-worker-02 is deleted; to drain and reset the node, retire lab-worker-02"
+        " first and add lab-worker-2x in the next update"
+    ]
+
+
+def test_renamed_worker_cannot_become_a_control_plane():
+    (error,) = errors_for(edit_node(4, name="x", role="controlplane"))
+    assert "127.0.10.22 of x still belongs to lab-worker-02, which is being removed: a node keeps its role" in error
+
+
+def test_rename_is_rejected_if_it_would_create_a_second_vm():
+    change = change_of(edit_node(4, name="lab-worker-2x"))
+    assert errors(replace(change, platform=replace(PLATFORM, made_anew="two VMs would have it"))) == [
+        "nodes[4].address: 127.0.10.22 of lab-worker-2x still belongs to lab-worker-02, which is being removed: two VMs"
+        " would have it; restore lab-worker-02, or retire it first and add lab-worker-2x in the next update"
+        " (docs/operations.md, Retiring a node)"
+    ]

@@ -1,0 +1,73 @@
+"""A topology and a fake health probe for testing the rollout without Pulumi or nodes."""
+
+import asyncio
+from typing import Any
+
+import yaml
+
+from components.rollout.health import HealthProbe
+from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.clients.talos.quorum import Decision
+from talos_stacks.topology import Topology, load
+from tests.e2e.support.rehearsal import CHECKOUT
+
+CREDENTIALS = Credentials(b"", b"", b"")
+CONTROL_PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
+WORKERS = ("lab-worker-01", "lab-worker-02")
+
+
+def lab_topology(**overrides: Any) -> Topology:
+    cluster = yaml.safe_load((CHECKOUT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
+    return load(cluster | overrides)
+
+
+async def settle() -> None:
+    """Run every task until it blocks on something that the test controls."""
+    for _ in range(50):
+        await asyncio.sleep(0)
+
+
+class FakeProbe(HealthProbe):
+    """Reports the health that the test sets, and records what the rollout waits for."""
+
+    def __init__(self) -> None:
+        self.has_etcd: bool | None = True
+        self.unhealthy: set[str] = set()
+        self.unconfigured: set[str] = set()
+        self.needed_for_quorum: set[str] = set()
+        self.never_recover: set[str] = set()
+        self.recovered = asyncio.Event()
+        """Set it to let changed nodes become healthy again."""
+        self.quorum_checks: list[str] = []
+        self.control_plane_checks: list[str] = []
+        """The nodes that waited for the health of the control planes."""
+        self.awaited_workers: list[str] = []
+
+    async def etcd_exists(self):
+        return self.has_etcd
+
+    async def is_configured(self, node):
+        return node.name not in self.unconfigured
+
+    async def find_unhealthy(self, nodes):
+        return frozenset(node.name for node in nodes) & self.unhealthy
+
+    async def wait_for_response(self, node):
+        return False
+
+    async def wait_for_quorum(self, node):
+        self.quorum_checks.append(node.name)
+        if node.name in self.needed_for_quorum:
+            raise NotReady(node.name, "a majority", "2 voters", "add a third")
+        return Decision(True, "3 voters")
+
+    async def wait_for_control_planes(self, node):
+        self.control_plane_checks.append(node.name)
+
+    async def wait_for_workers(self, workers):
+        self.awaited_workers += [worker.name for worker in workers]
+
+    async def wait_until_healthy(self, node):
+        await self.recovered.wait()
+        if node.name in self.never_recover:
+            raise NotReady(node.name, "etcd to be healthy", "etcd is Failed", "check its logs")

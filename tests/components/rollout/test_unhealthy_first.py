@@ -1,0 +1,30 @@
+"""The rule that unhealthy nodes change first, and the survey that finds them."""
+
+import pytest
+
+from components.rollout.unhealthy_first import HealthSurvey, predecessors
+from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
+
+
+@pytest.mark.parametrize(
+    ("name", "groups"),
+    [("unhealthy", []), ("interrupted", [{"unhealthy"}]), ("healthy", [{"unhealthy"}, {"interrupted"}])],
+)
+def test_order_is_unhealthy_then_interrupted_then_healthy(name, groups):
+    assert predecessors(name, frozenset({"unhealthy"}), frozenset({"interrupted"})) == groups
+
+
+async def test_node_has_no_predecessors_of_another_role(probe):
+    topology = lab_topology()
+    probe.unhealthy.add(CONTROL_PLANES[0])
+    survey = HealthSurvey(probe, topology.nodes)
+    assert await survey.predecessors_of(topology.workers[0], interrupted=[CONTROL_PLANES[1]]) == [set(), set()]
+
+
+async def test_survey_keeps_its_result_until_refreshed(probe):
+    survey = HealthSurvey(probe, lab_topology().nodes)
+    assert await survey.unhealthy("worker") == set()
+    probe.unhealthy.add(WORKERS[0])
+    assert await survey.unhealthy("worker") == set()
+    survey.refresh("worker")
+    assert await survey.unhealthy("worker") == {WORKERS[0]}
