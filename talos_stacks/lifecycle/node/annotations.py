@@ -1,4 +1,4 @@
-"""What the provider remembers of a machine on the machine's Node: docs/adr/0030."""
+"""The Node annotations that record an upgrade in progress and our own cordon. See docs/adr/0030."""
 
 import json
 from collections.abc import Mapping
@@ -10,19 +10,19 @@ CORDON = "talos-stacks.dev/cordoned"
 
 
 class Phase(Enum):
-    """How far an installation came."""
+    """The progress of an installation. The values are stored in the annotation."""
 
     INSTALLING = "installing"
-    """The installer was asked; whether it ended well is not known."""
+    """The installer was started, and its result is unknown."""
     INSTALLED = "installed"
-    """The installer ended well; the reboot was not seen."""
+    """The installer has succeeded, and no reboot was observed yet."""
     UPGRADING = "upgrading"
-    """The older call was made, which installs and reboots."""
+    """The legacy Upgrade call was made, which installs and reboots."""
 
 
 @dataclass(frozen=True)
 class Marker:
-    """An installation of an image, begun under the boot of that id."""
+    """An installation of ``image`` that started while the node had the boot ID ``boot``."""
 
     phase: Phase
     boot: str
@@ -30,14 +30,14 @@ class Marker:
 
     @property
     def text(self) -> str:
-        """What is written."""
+        """The annotation's value."""
         return json.dumps(asdict(self) | {"phase": self.phase.value}, sort_keys=True)
 
 
 def marker_in(annotations: Mapping[str, str]) -> Marker | None:
-    """Read the marker of a Node; None without one, and for what is not ours."""
+    """Return the marker in a Node's annotations, or None if it is missing or invalid."""
     try:
-        found = json.loads(annotations[ANNOTATION])
-        return Marker(Phase(found["phase"]), str(found["boot"]), str(found["image"]))
+        fields = json.loads(annotations[ANNOTATION])
+        return Marker(Phase(fields["phase"]), str(fields["boot"]), str(fields["image"]))
     except (LookupError, ValueError, TypeError):
         return None

@@ -1,4 +1,4 @@
-"""The Node of a machine, reached through a control plane whose API is ready: its marker, its cordon, its pods."""
+"""Cordon, drain, annotate and delete a machine's Node, through any control plane whose API server is ready."""
 
 import asyncio
 import contextlib
@@ -20,32 +20,29 @@ from talos_stacks.lifecycle.node.spec import Machine, Task
 T = TypeVar("T")
 
 _RETRYABLE = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
-_API = "the Kubernetes API of a control plane"
-_CURE = "`talosctl health` says what is missing"
-_LOOK = Patience(timeout=10)
-"""How long the API may take to let pods come again after a refusal, which is what has to be heard."""
-_LONGEST = 10.0
-"""Seconds in which a control plane says whether its API is ready."""
+_QUICK_PROBE = Patience(timeout=10)
+"""For the uncordon after an error. It is short, so that the original error is reported soon."""
+_READYZ_TIMEOUT = 10.0
+"""The most seconds to wait for one API server's /readyz."""
 _TALOS_DRAIN = 300.0
-"""Seconds for which Talos drains a Node itself, in the older upgrade call and in a graceful reset."""
+"""Seconds for which Talos drains a Node itself, in the legacy Upgrade call and in a graceful reset."""
 
 
 class MachineNode:
-    """Owns what this provider writes to one machine's Node. Methods raise NotReady, KubernetesError and Refused."""
+    """The Kubernetes Node of one machine. Methods raise NotReady, KubernetesError and Refused."""
 
     def __init__(self, task: Task, fleet: Fleet, patience: Patience) -> None:
-        """Ask nobody yet."""
         self._task = task
         self._fleet = fleet
         self._patience = patience
         self._has_pods_left = False
 
     async def read(self, patience: Patience | None = None) -> Node | None:
-        """Return the Node as it is, None where the machine has none."""
-        return await self._with_retries(self._found, patience)
+        """Return the Node, or None if the machine has none."""
+        return await self._with_retries(self._find, patience)
 
     async def note(self, marker: Marker) -> None:
-        """Write how far the installation is."""
+        """Record the progress of an installation in the Node's annotations."""
 
         async def annotate(client: Client) -> None:
             node = await self._require_node(client)
@@ -54,39 +51,37 @@ class MachineNode:
         await self._with_retries(annotate)
 
     async def empty(self) -> None:
-        """Cordon and drain, within the budgets; `restored` is around it.
+        """Cordon and drain the Node. Call this inside ``restored``.
 
-        Where pods stay, it raises DrainError or goes on, as the stack file says.
+        If pods remain after the timeout, raise DrainError unless the stack file says to continue.
         """
         self._has_pods_left = not self._task.drain_timeout
         try:
-            await self._drained()
+            await self._cordon_and_drain()
         except DrainError as error:
             if not self._task.go_on_undrained:
                 raise
-            self._patience.report(f"{error}; going on, as the stack file says")
+            self._patience.report(f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
 
     def allow_for_talos_drain(self, patience: Patience) -> Patience:
-        """Extend the wait for a call in which Talos drains first, if `empty` has left pods on the Node."""
+        """Extend the wait for a call in which Talos drains first, if our own drain has left pods on the Node."""
         return replace(patience, timeout=patience.timeout + _TALOS_DRAIN) if self._has_pods_left else patience
 
     @contextlib.asynccontextmanager
     async def restored(self) -> AsyncIterator[None]:
-        """Let pods come again where a step inside is refused, also if it was an earlier run that let none come."""
+        """Uncordon the Node if the block fails, even if the cordon is from an earlier update."""
         try:
             yield
         except (NotReady, TalosError, KubernetesError, DrainError, Refused):
             try:
-                await self.release_cordon(_LOOK)
+                await self.release_cordon(_QUICK_PROBE)
             except (NotReady, KubernetesError) as error:
                 name = self._task.machine.name
-                self._patience.report(
-                    f"{name}: may still be cordoned ({error}); `kubectl uncordon {name}` lets pods come again"
-                )
+                self._patience.report(f"{name}: may still be cordoned ({error}); run `kubectl uncordon {name}`")
             raise
 
-    async def _drained(self) -> None:
+    async def _cordon_and_drain(self) -> None:
         async def cordon(client: Client) -> tuple[Client, Node]:
             node = await self._require_node(client)
             if not node.unschedulable:
@@ -113,35 +108,33 @@ class MachineNode:
         """Uncordon the Node if this provider cordoned it."""
 
         async def uncordon(client: Client) -> None:
-            node = await self._found(client)
+            node = await self._find(client)
             if node and CORDON in node.annotations:
                 await nodes.uncordon(client, node.name, CORDON)
 
         await self._with_retries(uncordon, patience)
 
     async def delete(self) -> None:
-        """Delete it; the machine is gone, and registers another one when it joins again."""
+        """Delete the Node. If the machine joins again, it registers a new one."""
         client = await self._api()
-        if node := await self._found(client):
+        if node := await self._find(client):
             await nodes.delete(client, node.name)
 
     async def delete_former(self) -> None:
-        """Delete the Node of the name that is on record, where the machine has one of another name by now."""
+        """Delete the Node with the machine's old name, if it has registered another under a new name."""
         machine, client = self._task.machine, await self._api()
         names = {node.name for node in await nodes.nodes(client) if machine.address in node.addresses}
         if machine.name in names and len(names) > 1:
             await nodes.delete(client, machine.name)
 
-    async def _found(self, client: Client) -> Node | None:
+    async def _find(self, client: Client) -> Node | None:
         return await nodes.node_at(client, self._task.machine.address, self._task.machine.name)
 
     async def _require_node(self, client: Client) -> Node:
-        node = await self._found(client)
+        node = await self._find(client)
         if node is None:
             name = self._task.machine.name
-            raise Refused(
-                f"{name}: Kubernetes has no Node of it, so its pods cannot be moved away; see `kubectl get nodes`"
-            )
+            raise Refused(f"{name}: cannot drain, because its Node is not registered; see `kubectl get nodes`")
         return node
 
     async def _with_retries(self, operation: Callable[[Client], Awaitable[T]], patience: Patience | None = None) -> T:
@@ -171,7 +164,7 @@ class MachineNode:
 
 @contextlib.asynccontextmanager
 async def at_work(timeout: float, credentials: Credentials, report: Report) -> AsyncIterator[tuple[Fleet, Patience]]:
-    """Lend the machines for one piece of work. Raises Refused for whatever stops it."""
+    """Yield the client pool and the wait options for one operation. Client errors are raised as Refused."""
     patience = Patience(timeout=timeout, pace=CLOSELY, report=report)
     try:
         async with patience.fleet(credentials) as fleet:
@@ -181,32 +174,32 @@ async def at_work(timeout: float, credentials: Credentials, report: Report) -> A
 
 
 async def ready_api(fleet: Fleet, control_planes: Sequence[Machine], machine: Machine, patience: Patience) -> Client:
-    """Wait for a control plane whose Kubernetes API is ready; the machine itself comes last, as it goes down."""
-    within = min(_LONGEST, patience.timeout / (len(control_planes) + 1))  # so that each has its turn
+    """Wait for a ready API server and return its client. ``machine`` is tried last, because it is about to go down."""
+    within = min(_READYZ_TIMEOUT, patience.timeout / (len(control_planes) + 1))  # leaves time to try them all
 
-    async def look() -> Client | Unmet:
-        seen = []
-        for plane in sorted(control_planes, key=lambda plane: plane == machine):
-            found = await _ready(fleet, plane, within)
-            if not isinstance(found, str):
-                return found
-            seen.append(found)
-        return Unmet("; ".join(seen), _CURE, _API)
+    async def probe() -> Client | Unmet:
+        problems = []
+        for node in sorted(control_planes, key=lambda node: node == machine):
+            result = await _client_if_ready(fleet, node, within)
+            if not isinstance(result, str):
+                return result
+            problems.append(result)
+        return Unmet("; ".join(problems), "see `talosctl health`", "a ready Kubernetes API server")
 
-    return await until_met(machine, look, patience)
+    return await until_met(machine, probe, patience)
 
 
-async def _ready(fleet: Fleet, plane: Machine, within: float) -> Client | str:
-    """Return the client of a control plane's API where that is ready within so many seconds, or why it is not."""
+async def _client_if_ready(fleet: Fleet, node: Machine, within: float) -> Client | str:
+    """Return a client if a control plane's API server is ready within the timeout, and otherwise why it is not."""
     try:
         async with asyncio.timeout(within):
-            way = fleet.kubernetes_url(plane), await fleet.kubernetes_context(plane)
-            client = await fleet.kept(way, lambda: Client(*way))
-            return client if await client.ready() else f"{plane.name} answers, and is not ready"
+            endpoint = fleet.kubernetes_url(node), await fleet.kubernetes_context(node)
+            client = await fleet.kept(endpoint, lambda: Client(*endpoint))
+            return client if await client.ready() else f"the API server on {node.name} is not ready"
     except TimeoutError:
-        return f"{plane.name} does not answer"
+        return f"{node.name} does not respond"
     except (TalosError, CredentialsError, KubernetesError) as error:
-        fleet.forget_kubernetes(plane)
+        fleet.forget_kubernetes(node)
         return str(error)
 
 
@@ -215,7 +208,7 @@ def _is_transient(error: KubernetesError) -> bool:
 
 
 def state_of(node: Node | None) -> tuple[Marker | None, bool]:
-    """Return what this provider noted on a Node: the installation, and whether it cordoned it."""
+    """Return a Node's upgrade marker, and whether this provider has cordoned it."""
     if node is None:
         return None, False
     return marker_in(node.annotations), CORDON in node.annotations

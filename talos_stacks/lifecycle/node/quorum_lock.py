@@ -1,4 +1,4 @@
-"""The vote that etcd can spare is spent once, though the program and its provider are two processes: docs/adr/0033."""
+"""A file lock that stops the program and its provider from each taking down a control plane. See docs/adr/0033."""
 
 import hashlib
 import tempfile
@@ -16,22 +16,23 @@ from talos_stacks.clients.talos.pool import Machine
 
 @asynccontextmanager
 async def spare_vote(machine: Machine, credentials: Credentials, patience: Patience) -> AsyncIterator[None]:
-    """Hold a cluster's lock, from before the arithmetic's yes until others can see the machine go. Raises NotReady.
+    """Hold the cluster's lock, from before the quorum check until other checks can see the node going down.
 
-    The system releases it when its holder is killed.
+    The operating system releases the lock if its holder is killed. Raises NotReady.
     """
     name = hashlib.sha256(credentials.ca).hexdigest()[:16]
     lock = FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}.lock"), mode=0o666, blocking=False)
 
-    async def take() -> Unmet | None:
+    async def try_lock() -> Unmet | None:
         try:
             lock.acquire()
         except Timeout:
-            return Unmet("another control plane is about to go down", "run `up` again when that is back", "its turn")
+            hint = "run `up` again when that node is back"
+            return Unmet("another control plane is about to go down", hint, "the quorum lock")
         return None
 
     try:
-        await until_met(machine, take, patience)
+        await until_met(machine, try_lock, patience)
         yield
     finally:
         lock.release()

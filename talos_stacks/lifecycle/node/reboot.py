@@ -1,4 +1,4 @@
-"""How a machine goes down in its turn: with a quorum left and without pods, and it is looked whether it came back."""
+"""Reboot a node safely: check etcd quorum, drain, reboot, and wait for a new boot ID."""
 
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -17,12 +17,11 @@ T = TypeVar("T")
 
 
 class GoingDown:
-    """Takes one machine down and waits for its next boot."""
+    """Takes one node down and waits for its next boot."""
 
     def __init__(
         self, task: Outage, node: MachineNode, credentials: Credentials, fleet: Fleet, patience: Patience
     ) -> None:
-        """Ask nobody yet."""
         self._task = task
         self._machine = task.machine
         self._node = node
@@ -32,19 +31,19 @@ class GoingDown:
 
     @contextlib.asynccontextmanager
     async def spared(self, *, empty: bool = True) -> AsyncIterator[None]:
-        """Have the machine ready to be taken down inside: etcd can spare it, and its pods are gone if ``empty``.
+        """Prepare the node to go down inside the block: check etcd quorum and, with ``empty``, drain it.
 
-        The quorum is asked before anything is changed, and again when the pods are gone, which takes its time. Where
-        it refuses, or the machine refuses what is asked of it inside, pods come again.
+        Quorum is checked before any change, and again after the drain, which can take long. If a check or the block
+        fails, the Node is uncordoned.
         """
         async with self._node.restored():
-            await self._quorum_allows()
+            await self._wait_for_quorum()
             if empty:
                 await self._node.empty()
-                await self._quorum_allows()
+                await self._wait_for_quorum()
             yield
 
-    async def _quorum_allows(self) -> None:
+    async def _wait_for_quorum(self) -> None:
         if self._task.is_control_plane:
             await etcd.wait_until_it_may(
                 Step.GOES_DOWN,
@@ -56,38 +55,39 @@ class GoingDown:
             )
 
     async def reboot(self, boot: str) -> None:
-        """Ask for a reboot out of this boot, once the machine can be spared."""
+        """Request a reboot, unless the boot with the ID ``boot`` is already ending. Call this inside ``spared``."""
         await self.forfeit_leadership()
         await self.asked(Client.reboot, unless=boot)
 
     async def forfeit_leadership(self) -> None:
-        """Let another member of etcd lead."""
+        """Transfer etcd leadership to another member."""
         if self._task.is_control_plane and len(self._task.control_planes) > 1:
-            with contextlib.suppress(TalosError):  # a courtesy: without it etcd elects another leader by itself
+            with contextlib.suppress(TalosError):  # best effort: etcd also elects a new leader by itself
                 await (await self._fleet.client(self._machine)).forfeit_leadership()
 
     async def asked(self, call: Callable[[Client], Awaitable[object]], *, unless: str = "") -> None:
-        """Make a call until it is answered; ``unless`` that boot is over or about to be: then it was heard."""
+        """Retry a call until it succeeds, or until the boot ``unless`` ends, which shows that the call arrived."""
 
-        async def look() -> Unmet | None:
+        async def probe() -> Unmet | None:
             try:
                 if unless and (
-                    await self._twice(Client.boot_id) != unless or (await self._twice(Client.machine_status)).stage.ends
+                    await self._call_with_retry(Client.boot_id) != unless
+                    or (await self._call_with_retry(Client.machine_status)).stage.ends
                 ):
                     return None
-                await self._twice(call)
+                await self._call_with_retry(call)
             except TalosError as error:
                 if error.code not in CUT_OFF:
                     raise
-                return Unmet(error.message, error.cure, "it to take a call before it goes down")
+                return Unmet(error.message, error.cure, "the node to accept the request")
             return None
 
-        await until_met(self._machine, look, self._patience)
+        await until_met(self._machine, probe, self._patience)
 
-    async def _twice(self, call: Callable[[Client], Awaitable[T]]) -> T:
-        """Make a call, and once more at once where it was cut off.
+    async def _call_with_retry(self, call: Callable[[Client], Awaitable[T]]) -> T:
+        """Make a call, and repeat it at once if it was interrupted.
 
-        What drops every second or third call would else drop the same one of a round for ever.
+        Otherwise a network that drops every second or third call could drop the same call of every poll.
         """
         try:
             return await call(await self._fleet.client(self._machine))
@@ -97,14 +97,14 @@ class GoingDown:
         return await call(await self._fleet.client(self._machine))
 
     async def keeps(self, configuration: str) -> None:
-        """Let the machine keep a configuration for its next boot."""
+        """Stage a machine config for the next boot."""
 
-        async def keep(client: Client) -> None:
+        async def stage(client: Client) -> None:
             await client.apply(configuration, mode=ApplyMode.STAGED)
 
-        await self.asked(keep)
+        await self.asked(stage)
 
     async def until_rebooted(self, boot: str, *, talos_drains: bool = False) -> None:
-        """Wait for another boot; ``talos_drains`` if Talos drains the Node itself before it reboots."""
+        """Wait for a new boot ID. Set ``talos_drains`` if Talos drains the Node itself before it reboots."""
         patience = self._node.allow_for_talos_drain(self._patience) if talos_drains else self._patience
         await wait([(self._machine, [rebooted(boot)])], self._credentials, patience=patience)

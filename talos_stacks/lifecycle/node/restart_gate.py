@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 
-from talos_stacks.clients.talos.conditions import WORKER, control_plane
+from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
 from talos_stacks.clients.talos.polling import Patience, wait
 from talos_stacks.clients.talos.propagation import SETTLE
 from talos_stacks.lifecycle.node.spec import Machine
@@ -33,8 +33,8 @@ class RollingRestart:
     async def change_worker(self, worker: Machine, change: Change, message: str) -> None:
         """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
         await self._apply(worker, change, message)
-        wanted = [(machine, WORKER) for machine in self._machines.running([worker])]
-        await wait(wanted, self._machines.newest_credentials, patience=self._patience)
+        checks = [(machine, WORKER) for machine in self._machines.running([worker])]
+        await wait(checks, self._machines.newest_credentials, patience=self._patience)
 
     async def change_all(self, change: Change, message: str) -> None:
         """Change the control planes, then the workers."""
@@ -49,6 +49,5 @@ class RollingRestart:
         return changed
 
     async def _wait_for_control_planes(self) -> None:
-        members = self._machines.running(self._control_planes)
-        wanted = [(member, control_plane([peer for peer in members if peer is not member])) for member in members]
-        await wait(wanted, self._machines.newest_credentials, patience=self._patience)
+        checks = control_plane_checks(self._machines.running(self._control_planes))
+        await wait(checks, self._machines.newest_credentials, patience=self._patience)

@@ -1,4 +1,4 @@
-"""One machine, and what all that is done to one has in common."""
+"""A node, and the settings that all operations on one node share."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from talos_stacks.lifecycle.provider.inputs import Kinds
 
 if TYPE_CHECKING:
-    from talos_stacks.clients.talos.pool import Machine as Node  # a preview goes without
+    from talos_stacks.clients.talos.pool import Machine as Node  # slow to import, and a preview does not need it
 
 MAINTENANCE = "maintenance"
-"""A machine that waits for its first configuration: it was reset, or another one has its address."""
+"""The stage of a machine without a config: it was reset, or another machine has taken its address."""
 
 
 @dataclass(frozen=True)
 class Machine:
-    """A machine by its name in the stack file and its address; ``retire``: it is on its way out of the cluster."""
+    """A node's name in the stack file and its address. ``retire`` means that it is being removed from the cluster."""
 
     name: str
     address: str
@@ -23,32 +23,36 @@ class Machine:
 
     @staticmethod
     def of(node: "Node") -> "Machine":
-        """Take a node of a topology, or one of the machines that kubeadm set up."""
+        """Convert a node of a topology, or a kubeadm machine."""
         kind = Machine if getattr(node, "has_talos", True) else KubeadmMachine
         return kind(node.name, str(node.address), getattr(node, "retire", False))
 
 
 @dataclass(frozen=True)
 class KubeadmMachine(Machine):
-    """A control plane of the kubeadm cluster that is being taken over."""
+    """A control plane of the kubeadm cluster that is being migrated."""
 
     has_talos: ClassVar[bool] = False
 
 
-def control_planes(given: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
-    """Take the list of a resource's inputs, in which ``kubeadm`` marks those that have no Talos."""
+def control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
+    """Convert the ``controlPlanes`` input, in which ``kubeadm`` marks the machines without Talos."""
     return tuple(
-        (KubeadmMachine if each.get("kubeadm") else Machine)(each["node"], each["address"], bool(each.get("retire")))
-        for each in given
+        (KubeadmMachine if entry.get("kubeadm") else Machine)(
+            entry["node"], entry["address"], bool(entry.get("retire"))
+        )
+        for entry in entries
     )
 
 
 @dataclass(frozen=True)
 class Task:
-    """What is done to a machine that goes down or leaves. Times are in seconds.
+    """The settings of an operation that takes a node down or removes it. Times are in seconds.
 
-    ``control_planes`` are those of the cluster, of both kinds while it is taken over; ``drain_timeout`` 0 moves no
-    pods, and pods that stay hold nothing up if it is to ``go_on_undrained``.
+    Attributes:
+        control_planes: All control planes, including the kubeadm ones during a migration.
+        drain_timeout: With 0, the Node is cordoned but not drained.
+        go_on_undrained: Continue if pods remain after the drain timeout.
     """
 
     machine: Machine
@@ -61,9 +65,9 @@ class Task:
 
 @dataclass(frozen=True)
 class Outage(Task):
-    """A task after which the machine is back.
+    """The settings of an operation after which the node comes back.
 
-    ``accept_quorum_loss``: etcd may stop while one of two control planes is down.
+    ``accept_quorum_loss`` allows etcd to stop while one of two control planes is down.
     """
 
     accept_quorum_loss: bool
@@ -78,11 +82,11 @@ TASK: Kinds = {
     "drainTimeout": (int, float),
     "goOnUndrained": bool,
 }
-"""The inputs of a resource that is a task."""
+"""The input types of a resource that describes a Task."""
 
 
 def task(inputs: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of a task from checked inputs."""
+    """Return the fields of a Task from validated inputs."""
     return {
         "machine": Machine(inputs["node"], inputs["address"]),
         "is_control_plane": inputs["machineType"] == "controlplane",

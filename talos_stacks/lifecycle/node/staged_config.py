@@ -1,4 +1,4 @@
-"""Giving a machine a configuration that only a boot takes into use: staged, and rebooted in its turn."""
+"""Apply a machine config that needs a reboot: stage it, drain the node, and reboot it."""
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
@@ -9,34 +9,34 @@ from talos_stacks.lifecycle.node.reboot import GoingDown
 from talos_stacks.lifecycle.node.spec import Outage, Task
 
 
-async def configure(release: Outage, configuration: str, credentials: Credentials, report: Report) -> bool:
-    """Let the machine keep the configuration, empty it, and reboot it; return whether it was well before.
+async def configure(task: Outage, configuration: str, credentials: Credentials, report: Report) -> bool:
+    """Drain the node, stage the config and reboot. Return whether the node was healthy before.
 
-    It is done when the machine has rebooted, well or not: a configuration that makes it sick has to get on record, or
-    taking it back would be no change. A machine that is not well is not drained, for its configuration may be what
-    mends it. Raises NotReady, TalosError, KubernetesError, DrainError and Refused.
+    This succeeds once the node has rebooted, healthy or not: a bad config must reach the Pulumi state, or reverting it
+    would be no change. An unhealthy node is not drained, because the new config may be its fix.
+    Raises NotReady, TalosError, KubernetesError, DrainError and Refused.
     """
-    patience = Patience(timeout=release.timeout, pace=CLOSELY, report=report)
+    patience = Patience(timeout=task.timeout, pace=CLOSELY, report=report)
     async with patience.fleet(credentials) as fleet:
-        down = GoingDown(release, MachineNode(release, fleet, patience), credentials, fleet, patience)
-        client = await fleet.client(release.machine)
+        node_reboot = GoingDown(task, MachineNode(task, fleet, patience), credentials, fleet, patience)
+        client = await fleet.client(task.machine)
         boot, status = await client.boot_id(), await client.machine_status()
-        is_well = status.stage is Stage.RUNNING and status.ready
-        async with down.spared(empty=is_well):
-            await down.keeps(configuration)
-            await down.reboot(boot)
-        await down.until_rebooted(boot)
-    return is_well
+        was_healthy = status.stage is Stage.RUNNING and status.ready
+        async with node_reboot.spared(empty=was_healthy):
+            await node_reboot.keeps(configuration)
+            await node_reboot.reboot(boot)
+        await node_reboot.until_rebooted(boot)
+    return was_healthy
 
 
-async def let_pods_come(release: Task, credentials: Credentials, patience: Patience) -> bool:
-    """Take back the cordon of this run or an earlier one; return False where Kubernetes does not say in time.
+async def let_pods_come(task: Task, credentials: Credentials, patience: Patience) -> bool:
+    """Remove the cordon of this or an earlier update. Return False if Kubernetes is unreachable.
 
-    As with Talos's own cordon, that is before the machine is ready: until then Kubernetes keeps pods away by itself.
+    Like Talos, this uncordons before the node is ready. Kubernetes schedules no pods on an unready Node anyway.
     """
     async with patience.fleet(credentials) as fleet:
         try:
-            await MachineNode(release, fleet, patience).release_cordon()
+            await MachineNode(task, fleet, patience).release_cordon()
         except (NotReady, KubernetesError):
             return False
     return True

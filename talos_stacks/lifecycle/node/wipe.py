@@ -1,4 +1,4 @@
-"""Wiping disks of one machine that stays in the cluster: its pods move away, it reboots, and takes pods again."""
+"""Wipe data disks on a node that stays in the cluster: drain it, wipe and reboot, then uncordon it."""
 
 from dataclasses import dataclass
 
@@ -15,29 +15,29 @@ from talos_stacks.lifecycle.node.spec import Outage
 
 @dataclass(frozen=True)
 class Wipe(Outage):
-    """Disks of a machine by name, none of which Talos is installed on."""
+    """The data disks to wipe on a node, by device name. The system disk is not allowed."""
 
     disks: tuple[str, ...]
 
 
-async def wipe(wanted: Wipe, credentials: Credentials, report: Report) -> None:
-    """Wipe, and wait until the machine is back and healthy. Raises Refused."""
-    async with at_work(wanted.timeout, credentials, report) as (fleet, patience):
-        client = await fleet.client(wanted.machine)
-        await _check(wanted, client)
-        node = MachineNode(wanted, fleet, patience)
-        down = GoingDown(wanted, node, credentials, fleet, patience)
+async def wipe(spec: Wipe, credentials: Credentials, report: Report) -> None:
+    """Wipe the disks, and wait until the node is back and healthy. Raises Refused."""
+    async with at_work(spec.timeout, credentials, report) as (fleet, patience):
+        client = await fleet.client(spec.machine)
+        await _check_disks(spec, client)
+        node = MachineNode(spec, fleet, patience)
+        node_reboot = GoingDown(spec, node, credentials, fleet, patience)
         boot = await client.boot_id()
-        async with down.spared():
+        async with node_reboot.spared():
             with may_be_heard():
-                await client.reset(graceful=False, reboot=True, mode=WipeMode.USER_DISKS, user_disks=wanted.disks)
-        healthy = control_plane() if wanted.is_control_plane else WORKER
-        await wait([(wanted.machine, [rebooted(boot), *healthy])], credentials, patience=patience)
+                await client.reset(graceful=False, reboot=True, mode=WipeMode.USER_DISKS, user_disks=spec.disks)
+        healthy = control_plane() if spec.is_control_plane else WORKER
+        await wait([(spec.machine, [rebooted(boot), *healthy])], credentials, patience=patience)
         await node.release_cordon()
 
 
-async def _check(wanted: Wipe, client: Client) -> None:
+async def _check_disks(spec: Wipe, client: Client) -> None:
     wipeable = [disk.device_name for disk in await client.disks() if not (disk.system_disk or disk.readonly)]
-    if wrong := [disk for disk in wanted.disks if disk not in wipeable]:
-        there = f"there are: {', '.join(wipeable)}" if wipeable else "there is none"
-        raise Refused(f"{label(wanted.machine)}: {', '.join(wrong)} is no disk beside that of Talos; {there}")
+    if invalid := [disk for disk in spec.disks if disk not in wipeable]:
+        choices = f"its data disks are: {', '.join(wipeable)}" if wipeable else "it has none"
+        raise Refused(f"{label(spec.machine)}: not a writable data disk: {', '.join(invalid)}; {choices}")
