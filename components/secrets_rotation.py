@@ -51,7 +51,9 @@ class SecretsRotation(pulumi.ComponentResource):
         self._rotated = values = pulumi.Output.all(
             **history, talos=rotated.talosClient, kubernetes=rotated.kubernetesClient, after=rotation.urn
         )
-        bundle = secrets.bundle.apply(lambda original: values.apply(partial(_newest_bundle, original)))
+        bundle: pulumi.Output[Bundle] = secrets.bundle.apply(
+            lambda original: values.apply(partial(_newest_bundle, original))
+        )
         credentials = pulumi.Output.all(values, secrets.credentials).apply(lambda args: _newest_credentials(*args))
         self.bundle, self.credentials = pulumi.Output.secret(bundle), pulumi.Output.secret(credentials)
         self.client_configuration = {
