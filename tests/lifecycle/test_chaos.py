@@ -1,6 +1,6 @@
-"""Machines that are upgraded, configured and replaced at random, with faults and kills, in the test's own process.
+"""Upgrade, reconfigure and replace random nodes under random faults and kills, within the test process.
 
-`tests/chaos` does that to whole stacks, at a tenth of the pace.
+`tests/chaos` does the same with whole stacks, ten times slower.
 """
 
 from collections.abc import Mapping
@@ -16,16 +16,16 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.lifecycle.errors import Refused
 from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
-from tests.lifecycle.node.test_staged_config import changed, runs
-from tests.lifecycle.node_removal.test_run import End
-from tests.lifecycle.talos_upgrade.test_run import PLANES, Way
-from tests.lifecycle.test_killed import killed
+from tests.lifecycle.node.test_staged_config import changed, has_config
+from tests.lifecycle.node_removal.test_run import Removal
+from tests.lifecycle.talos_upgrade.test_interrupted import killed
+from tests.lifecycle.talos_upgrade.test_run import PLANES, TalosUpgrade
 from tests.simulator.machine.lab import Lab, at_rest, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.exhaustive]
 
 SEEDS = (1, 3)
-"""Every one that ever failed."""
+"""Every seed that has ever failed."""
 ROUNDS = 50
 MACHINES = (*PLANES, "w1")
 FAULTS: tuple[tuple[str, Mapping[str, float]], ...] = (
@@ -48,57 +48,57 @@ FAULTS: tuple[tuple[str, Mapping[str, float]], ...] = (
     ("hangs", {"stage": 7}),
 )
 SHORT, LONG = 8.0, 40.0
-"""Seconds that are waited for a machine: with a fault, and without."""
+"""Timeouts in seconds, with and without a fault."""
 
 
-class Upgrade(Way):
-    """Another release."""
+class Upgrade(TalosUpgrade):
+    """A Talos upgrade."""
 
     async def converge(self) -> None:
         self.release = replace(self.release, timeout=LONG)
-        await self.go()
+        await self.run()
         assert self.machine.version == self.version
-        assert await self.left_on_the_node() == []
+        assert await self.leftovers() == []
 
 
 class Staged(Upgrade):
-    """By the older call."""
+    """A staged upgrade, which uses the legacy call."""
 
     def __init__(self, lab: Lab, name: str, **settings: object) -> None:
         super().__init__(lab, name, staged=True, **settings)
 
 
-class Configuration(Way):
-    """A configuration that only a boot takes into use."""
+class Configuration(TalosUpgrade):
+    """A config change that needs a reboot."""
 
-    async def go(self) -> None:
+    async def run(self) -> None:
         text = changed(self, self.version)
-        await configure(self.release, text, self.lab.credentials(), self.said.append)
+        await configure(self.release, text, self.lab.credentials(), self.messages.append)
         await let_pods_come(self.release, self.lab.credentials(), Patience(timeout=self.release.timeout))
 
     async def converge(self) -> None:
-        """What a next run does, whose gate waits for the machine."""
+        """Do what the next update does, whose health gate first waits for the node."""
         await until(partial(at_rest, self.machine), "it is back")
         self.release = replace(self.release, timeout=LONG)
-        if runs(self, self.version):
+        if has_config(self, self.version):
             await let_pods_come(self.release, self.lab.credentials(), Patience())
         else:
-            await self.go()
-        assert runs(self, self.version) and await self.left_on_the_node() == []
+            await self.run()
+        assert has_config(self, self.version) and await self.leftovers() == []
 
 
-class Replacement(End):
-    """A machine that leaves, and joins again."""
+class Replacement(Removal):
+    """A node that is removed and then rejoins."""
 
     async def converge(self) -> None:
         self.membership = replace(self.membership, timeout=LONG)
-        await self.go()
-        assert not await self.has_a_node()
-        await self.joins_again()
+        await self.run()
+        assert not await self.has_node()
+        await self.rejoin()
 
 
-async def mended(lab: Lab, name: str) -> None:
-    """Without its faults, and with another boot where it does not come to rest by itself."""
+async def recover(lab: Lab, name: str) -> None:
+    """Clear a node's faults, and power-cycle it if it does not recover by itself."""
     lab.faults.clear(name)
     machine = lab.named(name)
     try:
@@ -109,30 +109,30 @@ async def mended(lab: Lab, name: str) -> None:
 
 
 async def one_round(lab: Lab, random: Random) -> str:
-    """Let one machine go its way, whatever becomes of it; then take away the fault, and the same ends well."""
+    """Run one random operation, whatever its outcome. Then clear the fault, and require that a retry succeeds."""
     name, kind = random.choice(MACHINES), random.choice([Upgrade, Upgrade, Staged, Replacement, Configuration])
     fault, arguments = random.choice(FAULTS) if random.random() < 0.6 else ("", {})
-    sick, after = random.choice([name, name, *MACHINES]), random.randint(1, 9) if random.random() < 0.5 else 0
-    way: Any = kind(lab, name, timeout=SHORT if fault else LONG)
+    faulty, after = random.choice([name, name, *MACHINES]), random.randint(1, 9) if random.random() < 0.5 else 0
+    operation: Any = kind(lab, name, timeout=SHORT if fault else LONG)
     if fault:
-        lab.faults.set(sick, fault, **arguments)
+        lab.faults.set(faulty, fault, **arguments)
     try:
-        ended = "killed" if await killed(way, after) else "ended well"
+        outcome = "killed" if await killed(operation, after) else "succeeded"
     except (DrainError, KubernetesError, NotReady, Refused, TalosError) as error:
-        assert fault, way.said
-        ended = str(error)
-    said = f"{kind.__name__} of {name}; {fault or 'no fault'} {dict(arguments)} at {sick}; {ended}"
+        assert fault, operation.messages
+        outcome = str(error)
+    summary = f"{kind.__name__} of {name}; {fault or 'no fault'} {dict(arguments)} at {faulty}; {outcome}"
     if fault:
-        await mended(lab, sick)
-    await way.converge()
-    await until(lambda: all(at_rest(lab.named(each)) for each in MACHINES), f"all are well after {said}")
-    return said
+        await recover(lab, faulty)
+    await operation.converge()
+    await until(lambda: all(at_rest(lab.named(node)) for node in MACHINES), f"all nodes to recover after {summary}")
+    return summary
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-async def test_whatever_happens_on_the_way_the_same_again_ends_well(cluster: Lab, seed: int) -> None:
+async def test_retry_succeeds_after_any_fault_or_kill(cluster: Lab, seed: int) -> None:
     random = Random(seed)
     for number in range(ROUNDS):
-        said = await one_round(cluster, random)
-        assert cluster.events("violation") == [], f"round {number}: {said}"
-        print(f"{number}: {said}"[:240])  # noqa: T201 - what a failure is read by
+        summary = await one_round(cluster, random)
+        assert cluster.events("violation") == [], f"round {number}: {summary}"
+        print(f"{number}: {summary}"[:240])  # noqa: T201 - shown if the test fails

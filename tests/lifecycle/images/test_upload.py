@@ -1,4 +1,4 @@
-"""A boot image is looked at before it is uploaded, and is in the bucket whole or not at all."""
+"""A boot image is validated before its upload, and is stored completely or not at all."""
 
 import hashlib
 import threading
@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.clients.talos import polling as waiting
+from talos_stacks.clients.talos import polling
 from talos_stacks.lifecycle.errors import Refused
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.images.upload import remove, upload
@@ -18,13 +18,13 @@ from tests.serving import served
 
 KEYS = {"accessKey": "SCWXXXXXXXXXXXXXXXXX@project", "secretKey": "not-to-be-shown"}
 NAME = "talos.qcow2"
-IMAGE = (image("scaleway-amd64.qcow2") or b"") + bytes(12 << 20)  # more than one part
+IMAGE = (image("scaleway-amd64.qcow2") or b"") + bytes(12 << 20)  # large enough for a multipart upload
 
 
 class Server(ThreadingHTTPServer):
-    """What the Image Factory answers. ``asked`` are the ranges; ``breaks`` after so many bytes of a whole answer.
+    """A fake Image Factory. ``requested`` has the Range header of each request.
 
-    The second half of that comes when ``goes_on`` is set.
+    A full download pauses halfway until ``resume`` is set, and is cut off after ``breaks`` bytes.
     """
 
     content = IMAGE
@@ -33,37 +33,37 @@ class Server(ThreadingHTTPServer):
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.asked: list[str | None] = []
-        self.goes_on = threading.Event()
-        self.goes_on.set()
+        self.requested: list[str | None] = []
+        self.resume = threading.Event()
+        self.resume.set()
 
     @property
     def url(self) -> str:
         return f"http://127.0.0.1:{self.server_port}/{NAME}"
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A client that has seen enough goes away."""
+        """Ignore clients that disconnect early."""
 
 
 class Handler(BaseHTTPRequestHandler):
     server: Server
 
     def do_GET(self) -> None:
-        wanted = self.headers["Range"]
-        self.server.asked.append(wanted)
+        byte_range = self.headers["Range"]
+        self.server.requested.append(byte_range)
         content = self.server.content
-        part = content[:512] if wanted and self.server.ranges else content
+        part = content[:512] if byte_range and self.server.ranges else content
         self.send_response(206 if part is not content else 200)
         self.send_header("Content-Length", str(len(part)))
         if part is not content:
             self.send_header("Content-Range", f"bytes 0-{len(part) - 1}/{len(content)}")
         self.end_headers()
-        if wanted:
+        if byte_range:
             self.wfile.write(part)
             return
         half = len(part) // 2
         self.wfile.write(part[:half])
-        assert self.server.goes_on.wait(60)
+        assert self.server.resume.wait(60)
         self.wfile.write(part[half : self.server.breaks])
 
     def log_message(self, *_: Any) -> None:
@@ -79,12 +79,12 @@ def factory() -> Iterator[Server]:
 
 @pytest.fixture
 def storage(monkeypatch: pytest.MonkeyPatch) -> Iterator[Bucket]:
-    # What the shell has is of another service.
+    # Credentials in the environment belong to another service, and must be ignored.
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "another")
     monkeypatch.setenv("AWS_SESSION_TOKEN", "another")
     monkeypatch.setenv("AWS_ALLOW_HTTP", "true")
-    with bucket() as found:
-        yield found
+    with bucket() as fake:
+        yield fake
 
 
 def file(factory: Server, storage: Bucket) -> ImageFile:
@@ -92,53 +92,53 @@ def file(factory: Server, storage: Bucket) -> ImageFile:
 
 
 @pytest.mark.parametrize("ranges", [True, False])
-async def test_an_image_is_uploaded_once_with_its_checksum(factory: Server, storage: Bucket, ranges: bool) -> None:
+async def test_image_is_uploaded_once_with_its_checksum(factory: Server, storage: Bucket, ranges: bool) -> None:
     factory.ranges = ranges
-    said: list[str] = []
-    checksum = await upload(file(factory, storage), KEYS, said.append)
+    messages: list[str] = []
+    checksum = await upload(file(factory, storage), KEYS, messages.append)
     assert checksum == hashlib.sha256(IMAGE).hexdigest()
     assert storage.objects[f"/images/{NAME}"] == IMAGE
     assert storage.objects[f"/images/{NAME}.sha256"].decode() == f"{checksum}  {NAME}\n"
-    assert factory.asked == ["bytes=0-511", None] and said == []
+    assert factory.requested == ["bytes=0-511", None] and messages == []
 
-    assert await upload(file(factory, storage), KEYS, said.append) == checksum
-    assert factory.asked[2:] == ["bytes=0-511"]
-    assert said == [f"s3://images/{NAME} is there already, with {len(IMAGE)} bytes"]
+    assert await upload(file(factory, storage), KEYS, messages.append) == checksum
+    assert factory.requested[2:] == ["bytes=0-511"]
+    assert messages == [f"s3://images/{NAME} is already uploaded ({len(IMAGE)} bytes)"]
 
 
-async def test_an_upload_says_how_far_it_is(factory: Server, storage: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waiting, "SAY_EVERY", 0.01)
-    factory.goes_on.clear()
-    said: list[str] = []
+async def test_upload_reports_progress(factory: Server, storage: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(polling, "SAY_EVERY", 0.01)
+    factory.resume.clear()
+    messages: list[str] = []
 
     def report(line: str) -> None:
-        said.append(line)
+        messages.append(line)
         if line.startswith("50 %"):
-            factory.goes_on.set()
+            factory.resume.set()
 
     await upload(file(factory, storage), KEYS, report)
-    assert any(line.startswith("50 % uploaded after ") for line in said)
+    assert any(line.startswith("50 % uploaded after ") for line in messages)
 
 
-async def test_a_file_of_another_size_is_uploaded_anew(factory: Server, storage: Bucket) -> None:
+async def test_file_with_wrong_size_is_uploaded_again(factory: Server, storage: Bucket) -> None:
     await upload(file(factory, storage), KEYS, print)
     storage.objects[f"/images/{NAME}"] = IMAGE[:-1]
     await upload(file(factory, storage), KEYS, print)
     assert storage.objects[f"/images/{NAME}"] == IMAGE
 
 
-async def test_a_wrong_form_is_refused_before_anything_is_uploaded(factory: Server, storage: Bucket) -> None:
+async def test_wrong_format_is_rejected_before_the_upload(factory: Server, storage: Bucket) -> None:
     factory.content = FORMATS["raw.zst"]()
     with pytest.raises(Refused) as error:
         await upload(file(factory, storage), KEYS, print)
-    told = f"{factory.url} is compressed with zstd, and only qcow2 can be imported; nothing was uploaded"
-    assert str(error.value) == told
+    expected = f"{factory.url} is compressed with zstd, but only qcow2 can be imported; nothing was uploaded"
+    assert str(error.value) == expected
     assert not storage.objects and not storage.parts
 
 
-async def test_a_download_that_breaks_leaves_no_file(factory: Server, storage: Bucket) -> None:
+async def test_broken_download_leaves_no_file(factory: Server, storage: Bucket) -> None:
     factory.breaks = 8 << 20
-    with pytest.raises(Refused, match="the same command again goes on"):
+    with pytest.raises(Refused, match="run the same command again to retry"):
         await upload(file(factory, storage), KEYS, print)
     assert not storage.objects
     factory.breaks = None
@@ -146,16 +146,14 @@ async def test_a_download_that_breaks_leaves_no_file(factory: Server, storage: B
     assert storage.objects[f"/images/{NAME}"] == IMAGE
 
 
-async def test_a_bucket_that_refuses_is_one_sentence_without_a_key(factory: Server, storage: Bucket) -> None:
+async def test_bucket_error_is_one_line_without_the_key(factory: Server, storage: Bucket) -> None:
     storage.refuses = True
     with pytest.raises(Refused, match=f"^s3://images/{NAME}: ") as error:
         await upload(file(factory, storage), KEYS, print)
     assert KEYS["secretKey"] not in str(error.value) and "\n" not in str(error.value)
 
 
-async def test_a_file_is_taken_away_with_its_checksum_and_one_that_is_gone_is_no_error(
-    factory: Server, storage: Bucket
-) -> None:
+async def test_remove_deletes_image_and_checksum_and_is_idempotent(factory: Server, storage: Bucket) -> None:
     await upload(file(factory, storage), KEYS, print)
     await remove(file(factory, storage), KEYS)
     assert not storage.objects

@@ -1,4 +1,4 @@
-"""The next step of a machine of kubeadm's that goes."""
+"""The step table for removing a kubeadm machine."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from talos_stacks.lifecycle.kubeadm_removal.steps import Seen, Step, next_step
 
 
 @pytest.mark.parametrize(
-    ("seen", "step"),
+    ("observed", "step"),
     [
         (Seen(on=True, member=True, voters=4, node=True), Step.SWITCH_OFF),
         (Seen(on=True, member=True, voters=3, node=True), Step.SWITCH_OFF),
@@ -18,7 +18,5 @@ from talos_stacks.lifecycle.kubeadm_removal.steps import Seen, Step, next_step
         (Seen(on=False, member=False, voters=0, node=False), Step.NOTHING),
     ],
 )
-def test_a_control_plane_is_switched_off_before_it_leaves_etcd_unless_that_would_stop_it(
-    seen: Seen, step: Step
-) -> None:
-    assert next_step(seen) is step
+def test_power_off_precedes_leaving_etcd_unless_quorum_is_lost(observed: Seen, step: Step) -> None:
+    assert next_step(observed) is step

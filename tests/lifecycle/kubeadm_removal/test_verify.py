@@ -1,4 +1,4 @@
-"""Two API servers of one cluster that do not serve alike: which of them, and why, is said."""
+"""Checking that a kubeadm and a Talos API server accept each other's tokens and Secrets."""
 
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -10,17 +10,17 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.polling import Patience
 from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.kubeadm_removal import verify as proof
+from talos_stacks.lifecycle.kubeadm_removal import verify
 from talos_stacks.lifecycle.kubeadm_removal.verify import serves_alike
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
-from tests.clients.talos.test_conditions import ONE_LOOK
+from tests.clients.talos.test_conditions import ONE_POLL
 
 OLD, NEW = KubeadmMachine("master-1", "192.0.2.11"), Machine("cp-1", "192.0.2.31")
 
 
 @dataclass
 class Server:
-    """An API server: whose tokens it gives and takes, and the key that it encrypts with, and reads."""
+    """A fake API server with its token issuer and its encryption key for Secrets."""
 
     issuer: str = "kubeadm"
     key: str = ""
@@ -44,36 +44,36 @@ class Server:
             raise KubernetesError("it", 404, "not found")
 
 
-async def tried(monkeypatch: pytest.MonkeyPatch, new: Server) -> dict[str, str]:
-    """Try a new server beside one of kubeadm's, and return what is left in etcd."""
+async def run_check(monkeypatch: pytest.MonkeyPatch, new: Server) -> dict[str, str]:
+    """Check a new server against a kubeadm one, and return what is left in etcd."""
     servers = {OLD: Server(etcd=new.etcd), NEW: new}
 
     @asynccontextmanager
-    async def lent(machine: Machine) -> Any:
+    async def opened(machine: Machine) -> Any:
         yield cast(Client, servers[machine])
 
     async def client(fleet: Fleet, machine: Machine) -> Any:
-        return lent(machine)
+        return opened(machine)
 
-    monkeypatch.setattr(proof, "_client", client)
-    await serves_alike(OLD, NEW, cast(Fleet, None), Patience(timeout=60, pace=ONE_LOOK))
+    monkeypatch.setattr(verify, "_client", client)
+    await serves_alike(OLD, NEW, cast(Fleet, None), Patience(timeout=60, pace=ONE_POLL))
     return new.etcd
 
 
-async def test_servers_that_serve_alike_leave_no_trace(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert await tried(monkeypatch, Server()) == {}
+async def test_successful_check_leaves_no_secret_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert await run_check(monkeypatch, Server()) == {}
 
 
 @pytest.mark.parametrize(
-    ("new", "said"),
+    ("new", "expected"),
     [
-        (Server(issuer="https://endpoint"), "a service account's token of master-1 is refused by cp-1"),
-        (Server(key="key2"), "a Secret that cp-1 writes cannot be read by master-1: unable to transform key"),
+        (Server(issuer="https://endpoint"), "cp-1 rejects a service account token from master-1"),
+        (Server(key="key2"), "master-1 cannot read a Secret written by cp-1: unable to transform key"),
     ],
 )
-async def test_what_would_break_later_is_found_before_anybody_goes(
-    monkeypatch: pytest.MonkeyPatch, new: Server, said: str
+async def test_mismatched_issuer_or_encryption_key_is_detected(
+    monkeypatch: pytest.MonkeyPatch, new: Server, expected: str
 ) -> None:
-    with pytest.raises(NotReady, match=said):
-        await tried(monkeypatch, new)
+    with pytest.raises(NotReady, match=expected):
+        await run_check(monkeypatch, new)
     assert new.etcd == {}

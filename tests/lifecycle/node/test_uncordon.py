@@ -15,9 +15,9 @@ from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.services import kubelet
 from tests.components.rollout.support import lab_topology
-from tests.lifecycle.kubernetes_upgrade.test_spec import api
+from tests.lifecycle.kubernetes_upgrade.test_run import api
 from tests.lifecycle.node.test_staged_config import changed
-from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, Way
+from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -63,50 +63,50 @@ def apply_args(config):
 
 
 async def test_config_reboot_retries_the_uncordon(cluster, monkeypatch):
-    worker, pending = Way(cluster, "w1"), fail_uncordon(monkeypatch, 500, None, 429)
+    worker, pending = TalosUpgrade(cluster, "w1"), fail_uncordon(monkeypatch, 500, None, 429)
     hooks, args = config_hooks(cluster), apply_args(changed(worker, "retried"))
     await hooks.before_update[-1](args)
     await hooks.after_update[-1](args)
-    assert (worker.happened("reboot"), await worker.left_on_the_node(), pending) == (1, [], [])
+    assert (worker.count("reboot"), await worker.leftovers(), pending) == (1, [], [])
 
 
 async def test_talos_upgrade_retries_the_uncordon(cluster, monkeypatch):
-    worker, pending = Way(cluster, "w1"), fail_uncordon(monkeypatch, 503, None)
-    await worker.go()
-    assert (await worker.left_on_the_node(), pending) == ([], [])
+    worker, pending = TalosUpgrade(cluster, "w1"), fail_uncordon(monkeypatch, 503, None)
+    await worker.run()
+    assert (await worker.leftovers(), pending) == ([], [])
 
 
-async def test_permanent_api_error_fails_the_upgrade_until_the_next_run(cluster, monkeypatch):
-    worker = Way(cluster, "w1")
+async def test_permanent_api_error_fails_the_upgrade_until_the_next_update(cluster, monkeypatch):
+    worker = TalosUpgrade(cluster, "w1")
     fail_uncordon(monkeypatch, 403)
     with pytest.raises(Refused, match="injected failure"):
-        await worker.go()
-    await worker.go()
-    assert await worker.left_on_the_node() == []
+        await worker.run()
+    await worker.run()
+    assert await worker.leftovers() == []
 
 
 @pytest.mark.parametrize("hook", ["after_update", "on_error"])
 async def test_apply_without_reboot_removes_an_earlier_cordon(cluster, hook):
-    worker = Way(cluster, "w1")
+    worker = TalosUpgrade(cluster, "w1")
     await (await api(cluster)).nodes.patch("w1", CORDONED)
     hooks, args = config_hooks(cluster, applyMode="no_reboot"), apply_args(worker.machine.session.text)
     await hooks.before_update[-1](args)
     await getattr(hooks, hook)[-1](args)
-    assert await worker.left_on_the_node() == []
+    assert await worker.leftovers() == []
 
 
 async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluster):
-    worker, nodes = Way(cluster, "w1"), (await api(cluster)).nodes
+    worker, nodes = TalosUpgrade(cluster, "w1"), (await api(cluster)).nodes
     for _ in range(10):
         await nodes.patch("w1", CORDONED)
         await asyncio.gather(nodes.patch("w1", UNCORDONED), nodes.put("w1", kubelet.node(worker.machine.session)))
-        assert await worker.left_on_the_node() == []
+        assert await worker.leftovers() == []
 
 
 async def test_simulated_talos_retries_its_own_uncordon(cluster, monkeypatch):
     marked = {"metadata": {"annotations": {"talos.dev/cordoned": "true"}}}
     monkeypatch.setattr(drain, "_node", AsyncMock(return_value=marked))
     monkeypatch.setattr(drain, "_mark", AsyncMock(side_effect=[False, True]))
-    worker = Way(cluster, "w1")
+    worker = TalosUpgrade(cluster, "w1")
     await drain.uncordon(worker.machine.session)
-    assert worker.happened("uncordoned") == 1
+    assert worker.count("uncordoned") == 1

@@ -1,4 +1,4 @@
-"""The end of one machine after the other: a worker, control planes alive and dead, whatever cuts it short."""
+"""Removing nodes from a simulated cluster: workers, healthy and dead control planes, and interrupted removals."""
 
 import asyncio
 from collections.abc import Callable
@@ -13,10 +13,11 @@ from talos_stacks.lifecycle.node.quorum_lock import spare_vote
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.node_removal.run import end, end_name
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.provider import refresh as refreshing
+from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services.etcd import Etcd
+from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, cut_short, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
@@ -24,16 +25,16 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures(
 PLANES = ("cp1", "cp2", "cp3")
 
 
-class End:
-    """The end of one machine of the cluster, which joins again afterwards."""
+class Removal:
+    """The removal of one node, which can rejoin the cluster afterwards."""
 
     def __init__(self, lab: Lab, name: str, **settings: object) -> None:
         self.lab = lab
         self.name = name
         self.machine = lab.named(name)
-        self.said: list[str] = []
+        self.messages: list[str] = []
         self.since = len(lab.journal.entries)
-        given: dict[str, Any] = {
+        fields: dict[str, Any] = {
             "timeout": 40.0,
             "drain_timeout": 5.0,
             "go_on_undrained": False,
@@ -41,49 +42,49 @@ class End:
             "reboot": True,
             **settings,
         }
-        planes = tuple(self._known(plane) for plane in PLANES)
-        self.membership = Membership(self._known(name), name in PLANES, planes, **given)
+        control_planes = tuple(self._machine_spec(node) for node in PLANES)
+        self.membership = Membership(self._machine_spec(name), name in PLANES, control_planes, **fields)
 
-    def _known(self, name: str) -> Machine:
+    def _machine_spec(self, name: str) -> Machine:
         return Machine(name, self.lab.named(name).hardware.address)
 
-    async def go(self) -> None:
-        await end(self.membership, self.lab.credentials(), self.said.append)
+    async def run(self) -> None:
+        await end(self.membership, self.lab.credentials(), self.messages.append)
 
-    async def cut_short(self, event: str) -> None:
-        """Go, and be interrupted as soon as the journal has the event."""
-        await cut_short(self.go(), lambda: self.happened(event), event)
+    async def interrupt_at(self, event: str) -> None:
+        """Start the removal, and cancel it as soon as the journal has this event."""
+        await cut_short(self.run(), lambda: self.events(event), event)
 
-    def happened(self, event: str) -> list[dict[str, Any]]:
+    def events(self, event: str) -> list[dict[str, Any]]:
         return [entry for entry in self.lab.journal.entries[self.since :] if entry["event"] == event]
 
     def order(self) -> list[str]:
-        """What happened of what matters, in order; ``etcd-left`` is noted by whoever saw it."""
-        wanted = {"etcd-left", "reset"}
-        return [entry["event"] for entry in self.lab.journal.entries[self.since :] if entry["event"] in wanted]
+        """Return the resets and etcd departures in order. Any member may record ``etcd-left``."""
+        relevant = {"etcd-left", "reset"}
+        return [entry["event"] for entry in self.lab.journal.entries[self.since :] if entry["event"] in relevant]
 
-    def serves_when(self, event: str) -> list[bool]:
-        """Return a list that gets, at each event of this kind, whether the machine's API server serves then."""
-        found = list[bool]()
+    def api_server_state_at(self, event: str) -> list[bool]:
+        """Return a list that records, at each event of this kind, whether the node's API server is running."""
+        states = list[bool]()
 
-        def look(entry: dict[str, Any]) -> None:
+        def record(entry: dict[str, Any]) -> None:
             session = self.machine.session
             if entry["event"] == event and session and session.kubeapi:
-                found.append(session.kubeapi.running)
+                states.append(session.kubeapi.running)
 
-        self.lab.journal.watch(look)
-        return found
+        self.lab.journal.watch(record)
+        return states
 
     async def node(self) -> dict[str, Any] | None:
-        others = (self.lab.named(plane).session for plane in PLANES if plane != self.name)
+        others = (self.lab.named(node).session for node in PLANES if node != self.name)
         api = next(session.kubeapi for session in others if session and session.kubeapi)
         assert isinstance(api, KubeApi)
         return await api.nodes.one(self.name)
 
-    async def has_a_node(self) -> bool:
+    async def has_node(self) -> bool:
         return await self.node() is not None
 
-    async def joins_again(self) -> None:
+    async def rejoin(self) -> None:
         await until(lambda: self.machine.session and self.machine.session.stage == "maintenance", "maintenance")
         joined = len(self.lab.events("kubelet-joined", self.name))
         voting = len(self.lab.events("etcd-voting", self.name))
@@ -95,42 +96,40 @@ class End:
 
 
 @pytest.mark.parametrize(("name", "order"), [("w1", ["reset"]), ("cp3", ["reset", "etcd-left"])])
-async def test_a_machine_leaves_in_the_safe_order_and_waits_in_maintenance(
-    cluster: Lab, name: str, order: list[str]
-) -> None:
-    """A load balancer that asks /readyz is never led to an API server without etcd: that ends first."""
-    ending = End(cluster, name)
-    serves = ending.serves_when("etcd-left")
-    await ending.go()
-    assert ending.order() == order and not any(serves)
-    assert ending.machine.session and ending.machine.session.stage == "maintenance"
-    assert not await ending.has_a_node()
-    assert await refreshing.membership(ending.membership, ending.lab.credentials()) == {"stage": "maintenance"}
-    await ending.joins_again()
-    assert await refreshing.membership(ending.membership, ending.lab.credentials()) == {}
+async def test_node_is_removed_in_safe_order_into_maintenance_mode(cluster: Lab, name: str, order: list[str]) -> None:
+    """The API server stops first, so a load balancer that checks /readyz never routes to one without etcd."""
+    removal = Removal(cluster, name)
+    serves = removal.api_server_state_at("etcd-left")
+    await removal.run()
+    assert removal.order() == order and not any(serves)
+    assert removal.machine.session and removal.machine.session.stage == "maintenance"
+    assert not await removal.has_node()
+    assert await refresh.membership(removal.membership, removal.lab.credentials()) == {"stage": "maintenance"}
+    await removal.rejoin()
+    assert await refresh.membership(removal.membership, removal.lab.credentials()) == {}
 
 
 @pytest.mark.parametrize("event", ["etcd-left", "reset", "boot"])
-async def test_an_end_that_was_cut_short_goes_on_where_the_machine_is(cluster: Lab, event: str) -> None:
-    ending = End(cluster, "cp2")
-    await ending.cut_short(event)
-    await ending.go()
-    assert len(ending.happened("etcd-left")) == 1
-    assert not await ending.has_a_node()
-    await ending.joins_again()
+async def test_interrupted_removal_resumes(cluster: Lab, event: str) -> None:
+    removal = Removal(cluster, "cp2")
+    await removal.interrupt_at(event)
+    await removal.run()
+    assert len(removal.events("etcd-left")) == 1
+    assert not await removal.has_node()
+    await removal.rejoin()
 
 
-async def test_a_control_plane_stays_while_the_program_lets_another_one_reboot(cluster: Lab) -> None:
-    ending = End(cluster, "cp2")
-    async with spare_vote(ending.membership.control_planes[0], cluster.credentials(), Patience()):
-        leaves = asyncio.create_task(ending.go())
-        await until(lambda: any("its turn" in line for line in ending.said), "it to wait")
-        assert ending.order() == []
+async def test_removal_waits_for_the_quorum_lock(cluster: Lab) -> None:
+    removal = Removal(cluster, "cp2")
+    async with spare_vote(removal.membership.control_planes[0], cluster.credentials(), Patience()):
+        leaves = asyncio.create_task(removal.run())
+        await until(lambda: any("the quorum lock" in line for line in removal.messages), "the wait for the lock")
+        assert removal.order() == []
     await leaves
-    await ending.joins_again()
+    await removal.rejoin()
 
 
-async def test_a_call_that_is_cut_off_is_made_again(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_interrupted_calls_do_not_fail_the_removal(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     lost = []
 
     def cut_once(name: str) -> Callable[..., Any]:
@@ -146,103 +145,103 @@ async def test_a_call_that_is_cut_off_is_made_again(cluster: Lab, monkeypatch: p
 
     for name in ("forfeit_leadership", "reset"):
         monkeypatch.setattr(Client, name, cut_once(name))
-    ending = End(cluster, "cp3")
-    await ending.go()
-    assert lost == ["forfeit_leadership", "reset"] and len(ending.happened("reset")) == 1
-    assert not await ending.has_a_node()
+    removal = Removal(cluster, "cp3")
+    await removal.run()
+    assert lost == ["forfeit_leadership", "reset"] and len(removal.events("reset")) == 1
+    assert not await removal.has_node()
     monkeypatch.undo()
-    await ending.joins_again()
+    await removal.rejoin()
 
 
-@pytest.mark.parametrize("lets_go", [False, True])
-async def test_a_control_plane_that_came_back_because_etcd_was_busy_is_asked_again(
-    cluster: Lab, monkeypatch: pytest.MonkeyPatch, lets_go: bool
+@pytest.mark.parametrize("is_removed", [False, True])
+async def test_reset_is_retried_if_etcd_was_busy(
+    cluster: Lab, monkeypatch: pytest.MonkeyPatch, is_removed: bool
 ) -> None:
-    """Also where etcd has let it go all the same, and only the answer came too late."""
-    leave, asked = Etcd.leave, list[Etcd]()
+    """This includes the case in which etcd did remove the member, and only its response was late."""
+    leave, attempts = Etcd.leave, list[Etcd]()
 
     async def busy_once(etcd: Etcd) -> None:
-        asked.append(etcd)
-        if len(asked) == 1:
-            if lets_go:
+        attempts.append(etcd)
+        if len(attempts) == 1:
+            if is_removed:
                 await leave(etcd)
             raise EtcdError("etcdserver: request timed out")
         await leave(etcd)
 
     monkeypatch.setattr(Etcd, "leave", busy_once)
-    ending = End(cluster, "cp3")
-    await ending.go()
-    assert ending.happened("etcd-left") and len(ending.happened("reset")) == 2 and not await ending.has_a_node()
-    await ending.joins_again()
+    removal = Removal(cluster, "cp3")
+    await removal.run()
+    assert removal.events("etcd-left") and len(removal.events("reset")) == 2 and not await removal.has_node()
+    await removal.rejoin()
 
 
-async def test_a_control_plane_that_etcd_does_not_let_go_keeps_its_data_and_is_named(
+async def test_control_plane_that_cannot_leave_etcd_keeps_its_data(
     cluster: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def stays(_: Etcd) -> None:
+    async def fail_to_leave(_: Etcd) -> None:
         raise EtcdError("etcdserver: unhealthy cluster")
 
-    monkeypatch.setattr(Etcd, "leave", stays)
-    ending = End(cluster, "cp3")
-    with pytest.raises(Refused, match=r"cp3 \(.*\): came back from its reset with its configuration"):
-        await ending.go()
+    monkeypatch.setattr(Etcd, "leave", fail_to_leave)
+    removal = Removal(cluster, "cp3")
+    with pytest.raises(Refused, match=r"cp3 \(.*\): the reset failed, and the node rebooted with its machine config"):
+        await removal.run()
     monkeypatch.undo()
-    node = await ending.node()
-    assert not ending.happened("etcd-left") and node and not node["spec"].get("unschedulable")
-    await ending.go()
-    assert not await ending.has_a_node()
-    await ending.joins_again()
+    node = await removal.node()
+    assert not removal.events("etcd-left") and node and not node["spec"].get("unschedulable")
+    await removal.run()
+    assert not await removal.has_node()
+    await removal.rejoin()
 
 
-async def test_a_machine_that_is_another_node_runs_on_and_loses_the_node_of_its_old_name_alone(cluster: Lab) -> None:
-    ending = End(cluster, "w1")
-    await end_name(ending.membership, ending.lab.credentials(), ending.said.append)
-    assert await ending.has_a_node(), "it has no other name"
+async def test_renamed_machine_only_loses_its_old_node(cluster: Lab) -> None:
+    removal = Removal(cluster, "w1")
+    await end_name(removal.membership, removal.lab.credentials(), removal.messages.append)
+    assert await removal.has_node(), "the machine has no Node under another name yet"
     joined = len(cluster.events("kubelet-joined", "w1"))
     named = cluster.configuration("w1", "worker", vip=True).replace("hostname: w1", "hostname: w2")
-    await cluster.apply(ending.machine, named)
+    await cluster.apply(removal.machine, named)
     await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined, "its second Node")
-    await end_name(ending.membership, ending.lab.credentials(), ending.said.append)
-    assert not await ending.has_a_node() and not ending.happened("reset") and not ending.happened("reboot")
-    await cluster.apply(ending.machine, cluster.configuration("w1", "worker", vip=True))
+    await end_name(removal.membership, removal.lab.credentials(), removal.messages.append)
+    assert not await removal.has_node() and not removal.events("reset") and not removal.events("reboot")
+    await cluster.apply(removal.machine, cluster.configuration("w1", "worker", vip=True))
     await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined + 1, "its Node")
 
 
-async def test_a_dead_worker_is_told_and_its_node_deleted(cluster: Lab) -> None:
-    ending = End(cluster, "w1", timeout=8.0)
-    await ending.machine.power_off()
-    await ending.go()
-    assert any("is taken to be gone" in line for line in ending.said)
-    assert not ending.happened("reset") and not await ending.has_a_node()
+async def test_dead_worker_is_reported_and_its_node_deleted(cluster: Lab) -> None:
+    removal = Removal(cluster, "w1", timeout=8.0)
+    await removal.machine.power_off()
+    await removal.run()
+    assert any("treating the machine as dead" in line for line in removal.messages)
+    assert not removal.events("reset") and not await removal.has_node()
     cluster.named("w1").wipe()
-    await ending.machine.power_on()
-    await ending.joins_again()
+    await removal.machine.power_on()
+    await removal.rejoin()
 
 
-async def test_a_dead_control_plane_is_removed_by_the_others_and_nobody_else_may_go_meanwhile(cluster: Lab) -> None:
-    ending = End(cluster, "cp3", timeout=16.0)
-    await ending.machine.power_off()
-    other = End(cluster, "cp2", timeout=6.0)
-    with pytest.raises(Refused, match="cp3"):
-        await other.go()
-    assert not other.happened("etcd-left") and not other.happened("reset")
-    await ending.go()
-    assert len(ending.happened("etcd-left")) == 1 and not await ending.has_a_node()
+async def test_dead_control_plane_blocks_other_removals_until_removed(cluster: Lab) -> None:
+    removal = Removal(cluster, "cp3", timeout=16.0)
+    await removal.machine.power_off()
+    other = Removal(cluster, "cp2", timeout=6.0)
+    with stuck_on("cp3 is not up"), pytest.raises(Refused, match="cp3"):
+        await other.run()
+    assert not other.events("etcd-left") and not other.events("reset")
+    await removal.run()
+    assert len(removal.events("etcd-left")) == 1 and not await removal.has_node()
     cluster.named("cp3").wipe()
-    await ending.machine.power_on()
-    await ending.joins_again()
+    await removal.machine.power_on()
+    await removal.rejoin()
 
 
-async def test_a_machine_that_only_this_side_cannot_reach_is_not_taken_to_be_gone(cluster: Lab) -> None:
-    ending = End(cluster, "w1", timeout=6.0)
+async def test_unreachable_machine_with_ready_node_is_not_dead(cluster: Lab) -> None:
+    removal = Removal(cluster, "w1", timeout=6.0)
     cluster.faults.set("w1", "refuse")
     try:
-        with pytest.raises(Refused, match="Kubernetes says that its Node is ready"):
-            await ending.go()
+        with pytest.raises(Refused, match="Kubernetes reports its Node as ready"):
+            await removal.run()
         assert (
-            await refreshing.membership(ending.membership, ending.lab.credentials(), patience=Patience(timeout=6))
+            await refresh.membership(removal.membership, removal.lab.credentials(), patience=Patience(timeout=6))
             is None
         )
     finally:
         cluster.faults.clear("w1", "refuse")
-    assert await ending.has_a_node()
+    assert await removal.has_node()

@@ -1,4 +1,4 @@
-"""The next step at the end of a membership, against everything that can be seen."""
+"""The step table for removing a node, checked against every observable state."""
 
 import itertools
 
@@ -6,13 +6,13 @@ import pytest
 
 from talos_stacks.lifecycle.node_removal.steps import Seen, State, Step, next_step
 
-EVERYTHING = [
+ALL_STATES = [
     Seen(state, member, node) for state, member, node in itertools.product(State, (False, True), (False, True))
 ]
 
 
 @pytest.mark.parametrize(
-    ("seen", "step"),
+    ("observed", "step"),
     [
         (Seen(State.RUNS, member=True, node=True), Step.LEAVE),
         (Seen(State.RUNS, member=False, node=True), Step.RESET),
@@ -27,25 +27,25 @@ EVERYTHING = [
         (Seen(State.IS_SILENT, member=False, node=False), Step.NOTHING),
     ],
 )
-def test_the_next_step_follows_from_what_is_seen(seen: Seen, step: Step) -> None:
-    assert next_step(seen) is step
+def test_next_step_follows_from_observed_state(observed: Seen, step: Step) -> None:
+    assert next_step(observed) is step
 
 
-@pytest.mark.parametrize("seen", EVERYTHING, ids=str)
-def test_a_member_of_etcd_is_neither_wiped_nor_forgotten(seen: Seen) -> None:
-    if seen.member:
-        assert next_step(seen) in {Step.LEAVE, Step.REMOVE, Step.WAIT}
+@pytest.mark.parametrize("observed", ALL_STATES, ids=str)
+def test_etcd_member_is_never_just_reset_or_forgotten(observed: Seen) -> None:
+    if observed.member:
+        assert next_step(observed) in {Step.LEAVE, Step.REMOVE, Step.WAIT}
 
 
-@pytest.mark.parametrize("seen", EVERYTHING, ids=str)
-def test_only_a_machine_that_is_gone_loses_its_node(seen: Seen) -> None:
-    if next_step(seen) in {Step.DELETE_NODE, Step.NOTHING}:
-        assert seen.state in {State.WAITS, State.IS_SILENT} and not seen.member
+@pytest.mark.parametrize("observed", ALL_STATES, ids=str)
+def test_node_is_deleted_only_after_the_machine_is_gone(observed: Seen) -> None:
+    if next_step(observed) in {Step.DELETE_NODE, Step.NOTHING}:
+        assert observed.state in {State.WAITS, State.IS_SILENT} and not observed.member
 
 
-@pytest.mark.parametrize("seen", EVERYTHING, ids=str)
-def test_the_steps_come_to_an_end_in_which_nothing_is_left(seen: Seen) -> None:
-    done = {
+@pytest.mark.parametrize("observed", ALL_STATES, ids=str)
+def test_steps_terminate_without_member_or_node(observed: Seen) -> None:
+    effects = {
         Step.LEAVE: lambda now: Seen(State.GOES_DOWN, member=False, node=now.node),
         Step.RESET: lambda now: Seen(State.GOES_DOWN, now.member, now.node),
         Step.WAIT: lambda now: Seen(State.WAITS, now.member, now.node),
@@ -53,7 +53,7 @@ def test_the_steps_come_to_an_end_in_which_nothing_is_left(seen: Seen) -> None:
         Step.DELETE_NODE: lambda now: Seen(now.state, now.member, node=False),
     }
     for _ in range(len(Step)):
-        if (step := next_step(seen)) is Step.NOTHING:
+        if (step := next_step(observed)) is Step.NOTHING:
             break
-        seen = done[step](seen)
-    assert next_step(seen) is Step.NOTHING and not seen.member and not seen.node
+        observed = effects[step](observed)
+    assert next_step(observed) is Step.NOTHING and not observed.member and not observed.node

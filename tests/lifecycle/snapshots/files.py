@@ -1,4 +1,4 @@
-"""Snapshots as etcd ends them, and a bucket in this process."""
+"""Sample etcd snapshots, and an in-process fake of an S3 bucket."""
 
 import hashlib
 import re
@@ -14,14 +14,14 @@ _HEADER = bytes(16) + bytes.fromhex("edda0ced02000000")
 
 
 def snapshot(pages: int = 64, filling: bytes = b"k") -> bytes:
-    """A database of so many pages of 4 KiB with its hash at the end."""
+    """Return a database of 4 KiB pages, followed by its hash."""
     database = _HEADER + filling * (pages * 4096 - len(_HEADER))
     return database + hashlib.sha256(database).digest()
 
 
 @dataclass
 class Bucket:
-    """What an S3 service holds. ``refuses`` answers everything with 403."""
+    """The contents of the fake S3 service. With ``refuses``, uploads fail with 403."""
 
     url: str = ""
     objects: dict[str, bytes] = field(default_factory=dict)
@@ -36,7 +36,7 @@ class _Server(ThreadingHTTPServer):
 class _Handler(BaseHTTPRequestHandler):
     server: "_Server"
 
-    def answer(self, status: int, body: bytes = b"", **headers: str) -> None:
+    def respond(self, status: int, body: bytes = b"", **headers: str) -> None:
         self.send_response(status)
         for name, value in {"ETag": '"tag"', "Content-Length": str(len(body)), **headers}.items():
             self.send_header(name, value)
@@ -48,12 +48,12 @@ class _Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         path, _, query = self.path.partition("?")
         if self.server.bucket.refuses:
-            return self.answer(403, b"<Error><Code>AccessDenied</Code></Error>")
+            return self.respond(403, b"<Error><Code>AccessDenied</Code></Error>")
         if part := re.search(r"partNumber=(\d+)", query):
             self.server.bucket.parts[path, int(part[1])] = body
         else:
             self.server.bucket.objects[path] = body
-        return self.answer(200)
+        return self.respond(200)
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -63,26 +63,26 @@ class _Handler(BaseHTTPRequestHandler):
             for key in keys:
                 self.server.bucket.objects.pop(f"{path}/{key.decode()}", None)
             deleted = b"".join(b"<Deleted><Key>%s</Key></Deleted>" % key for key in keys)
-            return self.answer(200, b"<DeleteResult>%s</DeleteResult>" % deleted)
+            return self.respond(200, b"<DeleteResult>%s</DeleteResult>" % deleted)
         if query.startswith("uploads"):
             tag = "InitiateMultipartUploadResult"
-            return self.answer(200, f"<{tag}><UploadId>one</UploadId></{tag}>".encode())
+            return self.respond(200, f"<{tag}><UploadId>one</UploadId></{tag}>".encode())
         parts = sorted(number for at, number in self.server.bucket.parts if at == path)
         self.server.bucket.objects[path] = b"".join(self.server.bucket.parts[path, number] for number in parts)
         tag = "CompleteMultipartUploadResult"
-        return self.answer(200, f"<{tag}><ETag>tag</ETag></{tag}>".encode())
+        return self.respond(200, f"<{tag}><ETag>tag</ETag></{tag}>".encode())
 
     def do_GET(self) -> None:
         if self.path not in self.server.bucket.objects:
-            return self.answer(404, b"<Error><Code>NoSuchKey</Code></Error>")
+            return self.respond(404, b"<Error><Code>NoSuchKey</Code></Error>")
         headers = {"Last-Modified": "Tue, 01 Dec 2026 00:00:00 GMT"}
-        return self.answer(200, self.server.bucket.objects[self.path], **headers)
+        return self.respond(200, self.server.bucket.objects[self.path], **headers)
 
-    do_HEAD = do_GET  # noqa: N815 - the name that the server looks for
+    do_HEAD = do_GET  # noqa: N815 - the name that http.server dispatches to
 
     def do_DELETE(self) -> None:
-        """Give an upload in parts up: it never became an object."""
-        self.answer(204)
+        """Abort a multipart upload, which never became an object."""
+        self.respond(204)
 
     def log_message(self, *_: Any) -> None:
         pass
@@ -90,9 +90,9 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def bucket() -> Iterator[Bucket]:
-    """Serve a bucket, uploads in parts too."""
-    found = Bucket()
+    """Serve a bucket that supports multipart uploads."""
+    contents = Bucket()
     server = _Server(("127.0.0.1", 0), _Handler)
-    server.bucket = found
-    with served(server) as found.url:
-        yield found
+    server.bucket = contents
+    with served(server) as contents.url:
+        yield contents

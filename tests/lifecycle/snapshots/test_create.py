@@ -1,4 +1,4 @@
-"""A snapshot of machines that answer, break off, or have none to give."""
+"""Taking a snapshot from members that are healthy, unhealthy, or that break off the stream."""
 
 import asyncio
 from pathlib import Path
@@ -34,7 +34,7 @@ def not_started(call):
     return asyncio.Event().wait() if call.startswith("Etcd") else None
 
 
-async def taken(machines: FakeCluster, folder: Path) -> Taken:
+async def snapshot_of(machines: FakeCluster, folder: Path) -> Taken:
     recipients = [keys.recipient_of(IDENTITY)]
     patience = Patience(call_timeout=60, attempts=1, ports=machines.ports)
     return await take(
@@ -42,48 +42,48 @@ async def taken(machines: FakeCluster, folder: Path) -> Taken:
     )
 
 
-async def test_a_voter_that_does_not_lead_gives_it(tmp_path: Path) -> None:
+async def test_snapshot_is_taken_from_a_follower(tmp_path: Path) -> None:
     async with cluster() as machines:
         for machine in machines.machines:
             machine.snapshot = snapshot(8, machine.name[-1].encode())
-        found = await taken(machines, tmp_path)
-    (kept,) = tmp_path.iterdir()
-    assert (found.member, found.size, found.where) == ("cp-2", 8 * 4096 + 32, f"./{kept.name}")
-    assert kept.name.startswith("demo-") and kept.name.endswith("Z.db.age")
-    with kept.open("rb") as file:
-        assert Sealed(file, IDENTITY).check().sha256 == found.sha256 == snapshot(8, b"2")[-32:].hex()
+        result = await snapshot_of(machines, tmp_path)
+    (stored,) = tmp_path.iterdir()
+    assert (result.member, result.size, result.where) == ("cp-2", 8 * 4096 + 32, f"./{stored.name}")
+    assert stored.name.startswith("demo-") and stored.name.endswith("Z.db.age")
+    with stored.open("rb") as file:
+        assert Sealed(file, IDENTITY).check().sha256 == result.sha256 == snapshot(8, b"2")[-32:].hex()
 
 
-async def test_a_member_that_breaks_off_is_left_for_the_next_one(tmp_path: Path) -> None:
+async def test_broken_stream_falls_back_to_the_next_member(tmp_path: Path) -> None:
     async with cluster() as machines:
         machines.machines[2].snapshot = snapshot()
-        found = await taken(machines, tmp_path)
-    assert found.member == "cp-3" and len(list(tmp_path.iterdir())) == 1
+        result = await snapshot_of(machines, tmp_path)
+    assert result.member == "cp-3" and len(list(tmp_path.iterdir())) == 1
 
 
-async def test_learners_and_members_that_are_not_well_are_not_asked(tmp_path: Path) -> None:
+async def test_learners_and_unhealthy_members_are_skipped(tmp_path: Path) -> None:
     async with cluster() as machines:
         for machine in machines.machines:
             machine.snapshot = snapshot()
         machines.etcd.members[0xA2] = ("cp-2", True)
         machines.machines[2].before = without_quorum
-        assert (await taken(machines, tmp_path)).member == "cp-1"
+        assert (await snapshot_of(machines, tmp_path)).member == "cp-1"
 
 
-async def test_nothing_is_kept_where_nobody_gives_a_whole_one(tmp_path: Path) -> None:
+async def test_nothing_is_stored_without_a_complete_snapshot(tmp_path: Path) -> None:
     async with cluster() as machines:
-        with pytest.raises(SnapshotError, match=r"(?s)no member of etcd gave a whole.*cp-2: etcd stopped"):
-            await taken(machines, tmp_path)
+        with pytest.raises(SnapshotError, match=r"(?s)no etcd member returned a complete snapshot.*cp-2: etcd stopped"):
+            await snapshot_of(machines, tmp_path)
         for machine in machines.machines:
             machine.snapshot = snapshot()[:-1]
-        with pytest.raises(SnapshotError, match=r"cp-1: the stream ended .* no hash at its end") as caught:
-            await taken(machines, tmp_path)
+        with pytest.raises(SnapshotError, match=r"cp-1: the stream ended .* no trailing hash") as caught:
+            await snapshot_of(machines, tmp_path)
         assert "--skip-hash-check" not in str(caught.value)
         for machine in machines.machines:
             machine.services["etcd"] = ("Waiting", False)
             machine.before = not_started
-        with pytest.raises(SnapshotError, match=r"(?s)no member of etcd that votes is well.*cp-1: etcd is Waiting"):
-            await taken(machines, tmp_path)
+        with pytest.raises(SnapshotError, match=r"(?s)etcd has no healthy voter.*cp-1: etcd is Waiting"):
+            await snapshot_of(machines, tmp_path)
     assert not list(tmp_path.iterdir())
 
 
@@ -91,8 +91,8 @@ async def test_nothing_is_kept_where_nobody_gives_a_whole_one(tmp_path: Path) ->
 async def test_incomplete_stream_with_status_ok_falls_back_to_the_next_member(tmp_path, sent):
     async with cluster() as machines:
         machines.machines[1].snapshot, machines.machines[2].snapshot = sent, snapshot()
-        found = await taken(machines, tmp_path)
-    assert found.member == "cp-3" and len(list(tmp_path.iterdir())) == 1
+        result = await snapshot_of(machines, tmp_path)
+    assert result.member == "cp-3" and len(list(tmp_path.iterdir())) == 1
 
 
 async def test_member_that_hangs_does_not_delay_the_snapshot(tmp_path, monkeypatch):
@@ -107,4 +107,4 @@ async def test_member_that_hangs_does_not_delay_the_snapshot(tmp_path, monkeypat
         machines.machines[2].snapshot = snapshot()
         timed_out = Mock(side_effect=AssertionError("the snapshot waited for a deadline"))
         monkeypatch.setattr("talos_stacks.clients.talos.connection.Connection._timed_out", timed_out)
-        assert (await taken(machines, tmp_path)).member == "cp-3"
+        assert (await snapshot_of(machines, tmp_path)).member == "cp-3"

@@ -1,4 +1,4 @@
-"""What is taken for a whole snapshot, and that only its keys read it."""
+"""Encrypting, decrypting and verifying snapshots."""
 
 import asyncio
 import io
@@ -22,31 +22,31 @@ async def pieces(data: bytes, size: int = 32768) -> AsyncIterator[bytes]:
         yield data[start : start + size]
 
 
-async def sealed(data: bytes = SNAPSHOT) -> io.BytesIO:
+async def encrypted(data: bytes = SNAPSHOT) -> io.BytesIO:
     file = io.BytesIO()
     await seal(pieces(data), [RECIPIENT], file)
     return file
 
 
-async def opened(file: Sealed) -> bytes:
-    return b"".join([piece async for piece in file.pieces()])
+async def decrypted(file: Sealed) -> bytes:
+    return b"".join([chunk async for chunk in file.pieces()])
 
 
 @pytest.mark.parametrize("size", [1, 31, 4096, 1 << 21])
-async def test_a_snapshot_comes_out_as_it_went_in(size: int) -> None:
+async def test_snapshot_round_trips_with_any_chunk_size(size: int) -> None:
     data, file = snapshot(4), io.BytesIO()
     database = await seal(pieces(data, size), [RECIPIENT], file)
     assert data[:4096] not in file.getvalue()
-    found = Sealed(file, IDENTITY)
-    assert found.check().sha256 == database.sha256 == data[-32:].hex()
-    assert await opened(found) == data
-    assert await opened(found) == data
+    stored = Sealed(file, IDENTITY)
+    assert stored.check().sha256 == database.sha256 == data[-32:].hex()
+    assert await decrypted(stored) == data
+    assert await decrypted(stored) == data
 
 
-async def test_decrypted_pieces_are_large_and_few():
-    file = Sealed(await sealed(), IDENTITY)
+async def test_decrypted_chunks_are_large():
+    file = Sealed(await encrypted(), IDENTITY)
     file.check()
-    sizes = [len(piece) async for piece in file.pieces()]
+    sizes = [len(chunk) async for chunk in file.pieces()]
     assert sum(sizes) == len(SNAPSHOT) and set(sizes[:-1]) == {256 * 1024}
 
 
@@ -58,14 +58,14 @@ async def test_memory_does_not_grow_with_the_snapshot(tmp_path):
             await seal(pieces(data, 256 * 1024), [RECIPIENT], file)
             stored = Sealed(file, IDENTITY)
             stored.check()
-            size = sum([len(piece) async for piece in stored.pieces()])
+            size = sum([len(chunk) async for chunk in stored.pieces()])
             peak = tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
     assert size == len(data) and peak < len(data) / 4
 
 
-async def test_each_of_several_keys_reads_it() -> None:
+async def test_each_recipient_can_decrypt() -> None:
     other = keys.new_identity()
     file = io.BytesIO()
     await seal(pieces(SNAPSHOT), [RECIPIENT, keys.recipient_of(other)], file)
@@ -73,58 +73,58 @@ async def test_each_of_several_keys_reads_it() -> None:
         Sealed(file, identity).check()
 
 
-async def test_another_key_is_refused() -> None:
-    with pytest.raises(SnapshotError, match="encrypted to other keys than that of this stack"):
-        Sealed(await sealed(), keys.new_identity()).check()
+async def test_wrong_key_is_rejected() -> None:
+    with pytest.raises(SnapshotError, match="not encrypted to this stack's key"):
+        Sealed(await encrypted(), keys.new_identity()).check()
 
 
 @pytest.mark.parametrize("identity", ["", "AGE-SECRET-KEY-1HUNTER2", IDENTITY[:-1]], ids=["empty", "short", "cut off"])
-async def test_what_is_no_key_is_refused_without_showing_it(identity: str) -> None:
+async def test_invalid_identity_is_rejected_without_showing_it(identity: str) -> None:
     with pytest.raises(SnapshotError, match="age identity") as error:
-        Sealed(await sealed(), identity).check()
+        Sealed(await encrypted(), identity).check()
     assert "HUNTER2" not in str(error.value) and IDENTITY[:-1] not in str(error.value)
 
 
 @pytest.mark.parametrize("left", [10, 300, 100_000, -1])
-async def test_an_encrypted_file_that_is_cut_off_is_refused(left: int) -> None:
-    with pytest.raises(SnapshotError, match=r"no snapshot of etcd|cut off or damaged"):
-        Sealed(io.BytesIO((await sealed()).getvalue()[:left]), IDENTITY).check()
+async def test_truncated_encrypted_file_is_rejected(left: int) -> None:
+    with pytest.raises(SnapshotError, match=r"not an etcd snapshot|truncated or corrupt"):
+        Sealed(io.BytesIO((await encrypted()).getvalue()[:left]), IDENTITY).check()
 
 
-async def test_a_damaged_encrypted_file_is_refused() -> None:
-    data = bytearray((await sealed()).getvalue())
+async def test_corrupt_encrypted_file_is_rejected() -> None:
+    data = bytearray((await encrypted()).getvalue())
     data[len(data) // 2] ^= 1
-    with pytest.raises(SnapshotError, match="cut off or damaged"):
+    with pytest.raises(SnapshotError, match="truncated or corrupt"):
         Sealed(io.BytesIO(bytes(data)), IDENTITY).check()
 
 
 @pytest.mark.parametrize(
-    ("data", "said"),
+    ("data", "expected"),
     [
-        (b"", "it is no snapshot of etcd"),
-        (b"hello\n" * 1000, "it is no snapshot of etcd"),
-        (SNAPSHOT[:-1], "it has no hash at its end"),
-        (SNAPSHOT[:4096], "it has no hash at its end"),
-        (SNAPSHOT[:-4096], "its hash is another one"),
-        (SNAPSHOT[:5000] + b"x" + SNAPSHOT[5001:], "its hash is another one"),
+        (b"", "is not an etcd snapshot"),
+        (b"hello\n" * 1000, "is not an etcd snapshot"),
+        (SNAPSHOT[:-1], "has no trailing hash"),
+        (SNAPSHOT[:4096], "has no trailing hash"),
+        (SNAPSHOT[:-4096], "does not match its hash"),
+        (SNAPSHOT[:5000] + b"x" + SNAPSHOT[5001:], "does not match its hash"),
     ],
 )
-async def test_what_is_no_whole_snapshot_is_neither_kept_nor_read(data: bytes, said: str) -> None:
-    with pytest.raises(SnapshotError, match=said):
+async def test_incomplete_snapshot_is_neither_stored_nor_read(data: bytes, expected: str) -> None:
+    with pytest.raises(SnapshotError, match=expected):
         await seal(pieces(data), [RECIPIENT], io.BytesIO())
-    with pytest.raises(SnapshotError, match=said):
+    with pytest.raises(SnapshotError, match=expected):
         Sealed(io.BytesIO(data), IDENTITY).check()
 
 
-async def test_a_file_of_talosctl_is_read_and_a_copied_database_where_that_is_said() -> None:
-    assert await opened(Sealed(io.BytesIO(SNAPSHOT), "")) == SNAPSHOT
+async def test_plaintext_is_read_and_copied_database_needs_skip_hash() -> None:
+    assert await decrypted(Sealed(io.BytesIO(SNAPSHOT), "")) == SNAPSHOT
     copied = Sealed(io.BytesIO(SNAPSHOT[:-32]), "")
     copied.check(skip_hash=True)
     with pytest.raises(SnapshotError, match="--skip-hash-check"):
         copied.check()
 
 
-async def test_a_full_disk_ends_it_with_its_reason() -> None:
+async def test_full_disk_error_is_reported() -> None:
     class Full(io.BytesIO):
         def write(self, data: object) -> int:
             raise OSError(28, "No space left on device")
@@ -133,14 +133,14 @@ async def test_a_full_disk_ends_it_with_its_reason() -> None:
         await asyncio.wait_for(seal(pieces(SNAPSHOT), [RECIPIENT], Full()), 10)
 
 
-async def test_who_stops_reading_leaves_nothing_running() -> None:
-    file = Sealed(await sealed(), IDENTITY)
+async def test_closing_the_stream_early_stops_decryption() -> None:
+    file = Sealed(await encrypted(), IDENTITY)
     file.check()
-    found = file.pieces()
-    assert await anext(found)
-    await asyncio.wait_for(found.aclose(), 10)  # type: ignore[attr-defined]  # a generator
+    stream = file.pieces()
+    assert await anext(stream)
+    await asyncio.wait_for(stream.aclose(), 10)  # type: ignore[attr-defined]  # a generator
 
 
-def test_a_misspelt_recipient_is_named() -> None:
+def test_recipient_with_a_typo_is_detected() -> None:
     wrong = RECIPIENT[:-1] + ("q" if RECIPIENT[-1] != "q" else "p")
     assert list(keys.not_recipients([RECIPIENT, wrong])) == [wrong]

@@ -6,12 +6,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from talos_stacks.cli.etcd.restore import _confirm
-from talos_stacks.clients.talos import Client, Code, TalosError, etcd
-from talos_stacks.clients.talos import quorum_loss as remains
+from talos_stacks.clients.talos import Client, Code, TalosError, etcd, quorum_loss
 from talos_stacks.clients.talos.members import Etcd
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.clients.talos.quorum_loss import Remains, Seen
-from talos_stacks.lifecycle.snapshots import restore as restoring
+from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import Database
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.topology import load
@@ -27,9 +26,9 @@ def fail_before_start(machine):
     machine.service_message = PRE_STAGE
 
 
-async def states(cluster, planes):
+async def states(cluster, control_planes):
     async with patience(cluster).fleet(cluster.credentials) as fleet:
-        return {state.machine.name: state.remains for state in await remains.look(fleet, planes, ())}
+        return {node.machine.name: node.remains for node in await quorum_loss.look(fleet, control_planes, ())}
 
 
 async def test_control_plane_outside_the_stack_file_is_found_by_discovery(monkeypatch):
@@ -52,7 +51,7 @@ async def test_member_that_started_without_quorum_serves_no_status(monkeypatch, 
     monkeypatch.setattr(Client, "etcd_status", AsyncMock(side_effect=TalosError("cp-1", Code.DEADLINE_EXCEEDED, "")))
     async with machines.cluster(1) as cluster, patience(cluster).fleet(cluster.credentials) as fleet:
         cluster.machines[0].services["etcd"] = ("Running", healthy)
-        assert (await remains.of(fleet, cluster.machines[0])).remains is state
+        assert (await quorum_loss.of(fleet, cluster.machines[0])).remains is state
         assert Etcd.of(await etcd.views(fleet, cluster.machines)).has_quorum is quorum
 
 
@@ -62,19 +61,19 @@ async def test_failed_service_without_data_has_no_etcd_and_is_rebooted_not_wiped
         fail_before_start(machine)
         assert (await etcd.existence([machine], cluster.credentials, patience=patience(cluster))).yes is False
         async with patience(cluster).fleet(cluster.credentials) as fleet:
-            seen = await remains.of(fleet, machine)
+            observed = await quorum_loss.of(fleet, machine)
         machine.before = lambda call: machine.services.update(etcd=("Preparing", False)) if call == "Reboot" else None
-        await restoring.empty([seen], cluster.credentials, patience=patience(cluster))
+        await restore.empty([observed], cluster.credentials, patience=patience(cluster))
     assert "Reboot" in machine.calls and "Reset" not in machine.calls
 
 
-async def test_restore_that_fails_after_the_bootstrap_is_reported_at_once(monkeypatch):
+async def test_restore_failing_after_bootstrap_is_reported_immediately(monkeypatch):
     monkeypatch.setattr(Client, "etcd_recover", AsyncMock())
     monkeypatch.setattr(Client, "bootstrap", AsyncMock())
     async with machines.cluster(1) as cluster:
         fail_before_start(cluster.machines[0])
         with pytest.raises(SnapshotError, match=f"cp-1 .*: etcd did not start from the snapshot: {PRE_STAGE}"):
-            await restoring.start(cluster.machines[0], Mock(), cluster.credentials, patience=patience(cluster))
+            await restore.start(cluster.machines[0], Mock(), cluster.credentials, patience=patience(cluster))
 
 
 @pytest.mark.parametrize("workloads", [True, False])

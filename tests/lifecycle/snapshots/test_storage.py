@@ -1,4 +1,4 @@
-"""Folders and buckets: what is there is whole, and what failed is not there."""
+"""Snapshot storage in folders and buckets holds complete files only."""
 
 from pathlib import Path
 
@@ -8,11 +8,11 @@ from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import Place
 from tests.lifecycle.snapshots.files import bucket
 
-LARGE = bytes(range(256)) * (12 << 12)  # more than one part of an upload
+LARGE = bytes(range(256)) * (12 << 12)  # large enough for a multipart upload
 
 
-def written(place: Place, data: bytes) -> None:
-    with place.writing("one.db.age") as file:
+def store(storage: Place, data: bytes) -> None:
+    with storage.writing("one.db.age") as file:
         file.write(data)
 
 
@@ -22,63 +22,66 @@ def credentials(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "hunter2")
 
 
-def test_a_folder_has_the_whole_file_for_its_owner_alone(tmp_path: Path) -> None:
-    place = Place("backups", tmp_path)
-    written(place, b"old")
-    written(place, b"whole")
-    kept = tmp_path / "backups/one.db.age"
-    assert kept.read_bytes() == b"whole" and kept.stat().st_mode & 0o777 == 0o600
-    assert place.named(kept.name) == "backups/one.db.age"
-    with place.reading("backups/one.db.age") as file:
+def test_folder_stores_complete_file_with_private_mode(tmp_path: Path) -> None:
+    storage = Place("backups", tmp_path)
+    store(storage, b"old")
+    store(storage, b"whole")
+    stored = tmp_path / "backups/one.db.age"
+    assert stored.read_bytes() == b"whole" and stored.stat().st_mode & 0o777 == 0o600
+    assert storage.named(stored.name) == "backups/one.db.age"
+    with storage.reading("backups/one.db.age") as file:
         assert file.read() == b"whole"
-    assert list(kept.parent.iterdir()) == [kept]
+    assert list(stored.parent.iterdir()) == [stored]
 
 
-def test_what_fails_half_way_leaves_the_folder_as_it_was(tmp_path: Path) -> None:
-    place = Place(str(tmp_path), Path("/nowhere"))
-    written(place, b"whole")
-    with pytest.raises(ValueError, match="half"), place.writing("one.db.age") as file:
+def test_failed_write_leaves_the_folder_unchanged(tmp_path: Path) -> None:
+    storage = Place(str(tmp_path), Path("/nowhere"))
+    store(storage, b"whole")
+    with pytest.raises(ValueError, match="half"), storage.writing("one.db.age") as file:
         file.write(b"ha")
         raise ValueError("half")
-    assert [(each.name, each.read_bytes()) for each in tmp_path.iterdir()] == [("one.db.age", b"whole")]
+    assert [(path.name, path.read_bytes()) for path in tmp_path.iterdir()] == [("one.db.age", b"whole")]
 
 
 @pytest.mark.usefixtures("credentials")
 @pytest.mark.parametrize("data", [b"small", LARGE])
-def test_a_bucket_has_the_whole_file_below_its_prefix(data: bytes) -> None:
-    with bucket() as found:
-        place = Place("s3://backups/mine/", Path(), found.url, "here")
-        written(place, data)
-        assert found.objects == {"/backups/mine/one.db.age": data}
-        with place.reading(place.named("one.db.age")) as file:
+def test_bucket_stores_the_file_under_its_prefix(data: bytes) -> None:
+    with bucket() as s3:
+        storage = Place("s3://backups/mine/", Path(), s3.url, "here")
+        store(storage, data)
+        assert s3.objects == {"/backups/mine/one.db.age": data}
+        with storage.reading(storage.named("one.db.age")) as file:
             file.seek(0)
             assert file.read() == data
 
 
 @pytest.mark.usefixtures("credentials")
-def test_what_fails_half_way_reaches_no_bucket() -> None:
-    with bucket() as found:
-        with pytest.raises(ValueError, match="half"), Place("s3://b", Path(), found.url, "here").writing("one") as file:
+def test_failed_write_uploads_nothing() -> None:
+    with bucket() as s3:
+        with pytest.raises(ValueError, match="half"), Place("s3://b", Path(), s3.url, "here").writing("one") as file:
             file.write(LARGE)
             raise ValueError("half")
-        assert not found.objects and not found.parts
+        assert not s3.objects and not s3.parts
 
 
 @pytest.mark.usefixtures("credentials")
-def test_a_bucket_that_refuses_or_lacks_it_is_one_sentence_without_a_credential() -> None:
-    with bucket() as found:
-        place = Place("s3://backups", Path(), found.url, "here")
-        with pytest.raises(SnapshotError, match="cannot read s3://backups/none: "), place.reading("s3://backups/none"):
+def test_bucket_errors_are_reported_without_credentials() -> None:
+    with bucket() as s3:
+        storage = Place("s3://backups", Path(), s3.url, "here")
+        with (
+            pytest.raises(SnapshotError, match="cannot read s3://backups/none: "),
+            storage.reading("s3://backups/none"),
+        ):
             pass
-        found.refuses = True
+        s3.refuses = True
         with pytest.raises(SnapshotError, match="cannot write s3://backups: ") as error:
-            written(place, b"small")
+            store(storage, b"small")
         assert "hunter2" not in str(error.value) and "AWS_ACCESS_KEY_ID" in str(error.value)
 
 
-def test_a_file_that_is_not_there_is_one_sentence(tmp_path: Path) -> None:
+def test_file_system_errors_are_reported_with_the_path(tmp_path: Path) -> None:
     with pytest.raises(SnapshotError, match=r"cannot read .*none: No such file"), Place("", tmp_path).reading("none"):
         pass
     (tmp_path / "file").write_text("")
     with pytest.raises(SnapshotError, match=r"cannot write .*file"):
-        written(Place("file", tmp_path), b"small")
+        store(Place("file", tmp_path), b"small")

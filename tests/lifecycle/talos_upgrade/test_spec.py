@@ -1,4 +1,4 @@
-"""What a release may be, and what a change of it means."""
+"""Validating and diffing the inputs of the Release resource."""
 
 from typing import Any
 
@@ -6,30 +6,30 @@ import pytest
 
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.lifecycle.talos_upgrade.spec import Release, changed, failures, is_new
-from tests.lifecycle.releases import WANTED, inputs
+from tests.lifecycle.talos_upgrade.samples import TARGET, inputs
 
 
-def test_right_inputs_are_a_release() -> None:
+def test_valid_inputs_are_parsed() -> None:
     assert list(failures(inputs())) == []
-    assert Release.of(inputs()) == WANTED
+    assert Release.of(inputs()) == TARGET
 
 
-def test_what_a_preview_does_not_know_yet_is_right() -> None:
+def test_unknown_values_pass_validation() -> None:
     assert list(failures(dict.fromkeys(inputs(), UNKNOWN))) == []
 
 
 @pytest.mark.parametrize(
     ("changes", "property_", "reason"),
     [
-        ({"version": "1.13.9"}, "version", "1.13.9 is not a version, such as v1.13.9"),
-        ({"version": "v1.13.9"}, "image", f"{WANTED.image} is not the installer of v1.13.9"),
-        ({"machineType": "storage"}, "machineType", "is neither controlplane nor worker"),
+        ({"version": "1.13.9"}, "version", "1.13.9 is not a version such as v1.13.9"),
+        ({"version": "v1.13.9"}, "image", f"{TARGET.image} is not an installer for v1.13.9"),
+        ({"machineType": "storage"}, "machineType", "must be controlplane or worker"),
         ({"timeout": "10"}, "timeout", "has the wrong type"),
         ({"schematic": None}, "schematic", "is missing"),
-        ({"credentials": "x"}, "credentials", "is no property of a release"),
+        ({"credentials": "x"}, "credentials", "is not a property of Release"),
     ],
 )
-def test_wrong_inputs_are_named(changes: dict[str, Any], property_: str, reason: str) -> None:
+def test_invalid_inputs_are_reported_by_property(changes: dict[str, Any], property_: str, reason: str) -> None:
     assert list(failures(inputs(**changes))) == [(property_, reason)]
 
 
@@ -44,13 +44,13 @@ def test_wrong_inputs_are_named(changes: dict[str, Any], property_: str, reason:
         ({"timeout": 600, "controlPlanes": [], "drainTimeout": 0, "staged": True}, []),
     ],
 )
-def test_only_what_a_machine_runs_is_compared(state: dict[str, Any], names: list[str]) -> None:
+def test_only_address_version_and_schematic_are_compared(state: dict[str, Any], names: list[str]) -> None:
     assert changed(inputs(**state), inputs()) == names
 
 
-def test_a_machine_that_was_seen_without_a_configuration_is_a_new_one() -> None:
+def test_machine_in_maintenance_mode_counts_as_new() -> None:
     assert is_new(inputs(stage="maintenance")) and not is_new(inputs())
 
 
-def test_what_is_not_known_yet_is_no_change() -> None:
+def test_unknown_values_cause_no_diff() -> None:
     assert changed(inputs(), inputs(address=UNKNOWN, version=UNKNOWN)) == []

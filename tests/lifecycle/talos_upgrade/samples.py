@@ -1,4 +1,4 @@
-"""A release for tests, and what a machine could say of itself."""
+"""A sample upgrade target, with a node's observed state before and after the upgrade."""
 
 from dataclasses import replace
 from typing import Any
@@ -8,7 +8,7 @@ from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.talos_upgrade.spec import Release
 from talos_stacks.lifecycle.talos_upgrade.steps import Seen
 
-WANTED = Release(
+TARGET = Release(
     machine=Machine("worker-01", "127.0.10.21"),
     is_control_plane=False,
     version="v1.13.10",
@@ -22,18 +22,18 @@ WANTED = Release(
     accept_quorum_loss=False,
 )
 BEFORE = Seen("v1.13.9", "b" * 64, "boot-1", Stage.RUNNING, ready=True, marker=None, cordoned=False, lifecycle=True)
-AFTER = replace(BEFORE, version=WANTED.version, boot="boot-2")
+AFTER = replace(BEFORE, version=TARGET.version, boot="boot-2")
 
 
 def inputs(**changes: Any) -> dict[str, Any]:
-    """The properties of `WANTED`, as the engine has them."""
+    """Return `TARGET` as resource properties."""
     return {
         "node": "worker-01",
         "address": "127.0.10.21",
         "machineType": "worker",
-        "version": WANTED.version,
-        "schematic": WANTED.schematic,
-        "image": WANTED.image,
+        "version": TARGET.version,
+        "schematic": TARGET.schematic,
+        "image": TARGET.image,
         "controlPlanes": [{"node": "controlplane-01", "address": "127.0.10.11"}],
         "timeout": 10,
         "drainTimeout": 5,

@@ -1,4 +1,4 @@
-"""Feature gates that stop a Kubernetes upgrade, because the new version does not start with them."""
+"""Removed feature gates, which block a Kubernetes upgrade because the new version would not start."""
 
 import pytest
 
@@ -30,8 +30,8 @@ def test_gate_that_still_exists_is_accepted(gate: str) -> None:
 
 
 def test_gates_of_a_kubelet_document_are_checked() -> None:
-    (found,) = arguments("kind: KubeletConfig\nconfig: {featureGates: {MemoryManager: true}}\n")
-    assert (found.component, found.name, found.place) == (
+    (argument,) = arguments("kind: KubeletConfig\nconfig: {featureGates: {MemoryManager: true}}\n")
+    assert (argument.component, argument.name, argument.place) == (
         "kubelet",
         "MemoryManager",
         "config.featureGates.MemoryManager",

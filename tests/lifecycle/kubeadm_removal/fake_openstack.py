@@ -1,4 +1,4 @@
-"""The lab's OpenStack on the loopback, for servers that are something else's."""
+"""Serve the simulator's OpenStack API on loopback, with servers that the stack did not create."""
 
 import contextlib
 import json
@@ -19,8 +19,8 @@ SUBNET, POOL = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (2, 6))
 Stop = Callable[[str], Awaitable[object]]
 
 
-def placed(server: str, port: str, address: str, *, made_with: str = "") -> Things:
-    """A server with its port, and its seat behind a load balancer."""
+def server_resources(server: str, port: str, address: str, *, made_with: str = "") -> Things:
+    """Return a server with its port and its load balancer pool member."""
     return {
         server: {"kind": "server", "name": "old", "uses": [port]},
         port: {"kind": "port", "name": "old", "address": address, "uses": [SUBNET], "made_with": made_with},
@@ -32,21 +32,21 @@ def placed(server: str, port: str, address: str, *, made_with: str = "") -> Thin
 async def cloud(
     folder: Path, servers: Mapping[str, Machine], stop: Stop, things: Things | None = None, **changes: Any
 ) -> AsyncIterator[tuple[str, list[Request]]]:
-    """Yield who asks, as the provider's configuration has it, and what was asked; `SSL_CERT_FILE` must be its CA.
+    """Yield the provider's ``cloud`` configuration and the list of requests. `SSL_CERT_FILE` must name the test CA.
 
-    Each server has its machine's address, unless ``things`` say what there is.
+    Without ``things``, each server gets a port with its machine's address.
     """
-    asked: list[Request] = []
-    there = things if things is not None else {}
+    requests: list[Request] = []
+    resources = things if things is not None else {}
     for server, machine in servers.items() if things is None else ():
-        there |= placed(server, f"{server}-port", machine.describe()["address"])
+        resources |= server_resources(server, f"{server}-port", machine.describe()["address"])
 
     @contextlib.contextmanager
     def change() -> Iterator[Things]:
-        yield there
+        yield resources
 
     async def answer(request: Request) -> Answer:
-        asked.append(request)
+        requests.append(request)
         return await api.answer(request)
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -55,8 +55,8 @@ async def cloud(
     listening = await web.listen("127.0.0.1", 0, context)
     url = f"https://127.0.0.1:{listening.sockets[0].getsockname()[1]}"
     api = Api(url, "RegionOne", services(servers, stop, change))
-    known = {"auth_url": f"{url}/v3", "region": "RegionOne", "insecure": False, "auth": AUTH}
+    config = {"auth_url": f"{url}/v3", "region": "RegionOne", "insecure": False, "auth": AUTH}
     try:
-        yield json.dumps({**known, **changes}), asked
+        yield json.dumps({**config, **changes}), requests
     finally:
         web.close()

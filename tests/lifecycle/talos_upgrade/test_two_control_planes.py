@@ -1,4 +1,4 @@
-"""The older call for an upgrade, which Talos refuses where etcd has two members."""
+"""The legacy Upgrade call, which Talos rejects if etcd has two members."""
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.lifecycle.errors import Refused
-from tests.lifecycle.talos_upgrade.test_run import Way
+from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
 PLANES = {"cp1": 11, "cp2": 12}
@@ -22,13 +22,13 @@ async def two(tmp_path: Path) -> AsyncIterator[Lab]:
         yield lab
 
 
-async def test_it_is_refused_with_the_setting_and_forced_where_the_stack_accepts_the_loss(two: Lab) -> None:
+async def test_upgrade_is_forced_only_with_accept_quorum_loss(two: Lab) -> None:
     await until(lambda: len(two.events("apiserver-up")) == len(two.events("kubelet-joined")) == 2, "a cluster")
-    way = Way(two, "cp2", *PLANES, staged=True)
+    upgrade = TalosUpgrade(two, "cp2", *PLANES, staged=True)
     with pytest.raises(Refused, match="acceptQuorumLoss"):
-        await way.go()
-    assert not way.happened("reboot")
-    way.release = replace(way.release, accept_quorum_loss=True)
-    await way.go()
-    assert way.machine.version == way.version
-    assert await way.left_on_the_node() == []
+        await upgrade.run()
+    assert not upgrade.count("reboot")
+    upgrade.release = replace(upgrade.release, accept_quorum_loss=True)
+    await upgrade.run()
+    assert upgrade.machine.version == upgrade.version
+    assert await upgrade.leftovers() == []

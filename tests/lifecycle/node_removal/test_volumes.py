@@ -1,4 +1,4 @@
-"""The reset of a node whose system volumes are partitions of their own."""
+"""Resetting a node whose system volumes under /var are separate partitions."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,0 +1,77 @@
+"""A foundation cannot be deleted while a cluster uses its network."""
+
+from collections.abc import Callable
+
+import httpx
+import pytest
+
+from talos_stacks.clients.scaleway import Client
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.foundation_guard import check
+from talos_stacks.lifecycle.foundation_guard.spec import marks_of
+from talos_stacks.lifecycle.provider.resources.base import Call
+from talos_stacks.lifecycle.provider.resources.guard import GuardResource
+
+NETWORK = "fr-par/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
+FakeApi = Callable[[Callable[[httpx.Request], httpx.Response]], None]
+
+
+@pytest.fixture
+def fake_api(monkeypatch: pytest.MonkeyPatch) -> FakeApi:
+    """Return a function that installs a fake Scaleway API handler."""
+
+    def install(handler: Callable[[httpx.Request], httpx.Response]) -> None:
+        def client(secret_key: str) -> Client:
+            scaleway = Client(secret_key)
+            scaleway._http = httpx.AsyncClient(
+                transport=httpx.MockTransport(handler), base_url="https://api.scaleway.com"
+            )
+            return scaleway
+
+        monkeypatch.setattr(check, "Client", client)
+
+    return install
+
+
+async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> None:
+    urls: list[httpx.URL] = []
+
+    def handler(request: httpx.Request) -> httpx.Response:
+        urls.append(request.url)
+        addresses = [{"tags": list(marks_of(stack))} for stack in ("shop", "blog", "shop")]
+        return httpx.Response(200, json={"ips": addresses, "total_count": 3})
+
+    fake_api(handler)
+    with pytest.raises(Refused) as caught:
+        await check.nobody_stands_on(NETWORK, {"secretKey": "not-to-be-shown"})
+    assert str(caught.value) == (
+        f"private network {NETWORK} is still used by stack blog (1 address) and stack shop (2 addresses); nothing was"
+        " deleted. Destroy that stack first: `talos-stacks destroy --stack blog`"
+    )
+    (url,) = urls
+    assert url.path == "/ipam/v1/regions/fr-par/ips"
+    assert (url.params["private_network_id"], url.params["tags"]) == (NETWORK.partition("/")[2], "talos-stacks")
+
+
+async def test_guard_allows_deleting_unused_network(fake_api: FakeApi) -> None:
+    fake_api(lambda _: httpx.Response(200, json={"ips": [], "total_count": 0}))
+    await check.nobody_stands_on(NETWORK, {"secretKey": "k"})
+
+
+async def test_gateway_can_be_added_but_not_removed_while_in_use(fake_api: FakeApi) -> None:
+    addresses = [{"tags": list(marks_of("shop"))}]
+    fake_api(lambda _: httpx.Response(200, json={"ips": addresses, "total_count": len(addresses)}))
+    guard, call = GuardResource(), Call(lambda: None, lambda _: None, {"secretKey": "k"})  # type: ignore[arg-type,return-value]
+    without, with_one = {"network": NETWORK}, {"network": NETWORK, "gateway": "fr-par-1/g"}
+    assert guard.diff(with_one, without).diffs == ["gateway"] and not guard.diff(with_one, with_one).changes
+    await guard.update(without, with_one, call)
+    with pytest.raises(Refused, match=r"private network .* is still used by stack shop"):
+        await guard.update(with_one, without, call)
+    addresses.clear()
+    await guard.update(with_one, without, call)
+
+
+async def test_guard_blocks_deletion_if_the_lookup_fails(fake_api: FakeApi) -> None:
+    fake_api(lambda _: httpx.Response(403, json={"message": "insufficient permissions"}))
+    with pytest.raises(Refused, match=r"^cannot check whether a cluster uses the foundation: Scaleway: insuff"):
+        await check.nobody_stands_on(NETWORK, {"secretKey": "k"})

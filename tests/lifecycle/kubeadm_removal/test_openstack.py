@@ -1,0 +1,154 @@
+"""Stopping kubeadm servers on OpenStack, guarding against wrong IDs, and releasing their ports and pool members."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from talos_stacks.clients.openstack import Cloud, CloudError, Session
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.clients.talos.polling import Pace, Patience
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import Place
+from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
+from talos_stacks.lifecycle.node.spec import Machine
+from tests.clients.talos.test_conditions import ONE_POLL
+from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
+
+ID, PORT = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (1, 5))
+ADDRESS = "10.0.0.11"
+
+
+class OldMachine:
+    """A fake kubeadm machine behind an OpenStack server."""
+
+    name = "master-1"
+
+    def __init__(self) -> None:
+        self.stage = "running"
+
+    def describe(self) -> dict[str, Any]:
+        return {"address": ADDRESS, "stage": self.stage}
+
+    def record(self, event: str, **fields: object) -> None:
+        """Discard journal events."""
+
+    async def stop(self, name: str) -> None:
+        assert name == self.name
+        self.stage = "off"
+
+
+def server_of(config: str, identity: str = ID, address: str = ADDRESS) -> Server:
+    return Server(Session(Cloud.of(config)), identity, address)
+
+
+def network_of(config: str, server: str = ID, pace: Pace | None = None) -> Place:
+    return Place(
+        Session(Cloud.of(config)), Machine("master-1", ADDRESS), server, Patience(timeout=60, pace=pace or Pace())
+    )
+
+
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+    return tmp_path
+
+
+async def test_server_is_stopped_once_and_not_deleted(folder: Path) -> None:
+    old = OldMachine()
+    async with cloud(folder, {ID: old}, old.stop) as (config, requests):
+        server = server_of(config)
+        assert await server.life() == "the server is ACTIVE"
+        await server.stop()
+        assert await server.life() == ""
+        await server.stop()
+    changes = [(request.path, request.body) for request in requests if request.method != "GET"][1:]
+    assert changes == [(f"/compute/v2.1/servers/{ID}/action", b'{"os-stop":null}')]
+
+
+async def test_server_with_another_address_is_not_stopped(folder: Path) -> None:
+    old = OldMachine()
+    async with cloud(folder, {ID: old}, old.stop) as (config, _):
+        with pytest.raises(Refused, match=r"has 10\.0\.0\.11, not 10\.0\.0\.12: it is a different machine and was not"):
+            await server_of(config, address="10.0.0.12").stop()
+        with pytest.raises(CloudError, match=r"OpenStack has no server 0{32} in the region RegionOne"):
+            await server_of(config, "0" * 32).stop()
+    assert old.stage == "running"
+
+
+async def test_openstack_errors_do_not_show_the_secret(folder: Path) -> None:
+    old = OldMachine()
+    async with cloud(folder, {ID: old}, old.stop, region="RegionTwo") as (config, _):
+        with pytest.raises(CloudError, match="has no compute service in the region RegionTwo"):
+            await server_of(config).stop()
+    async with cloud(folder, {ID: old}, old.stop, auth={"identity": {"methods": ["token"]}}) as (config, _):
+        with pytest.raises(CloudError, match=r"failed to log in: The request .* requires authentication"):
+            await server_of(config).stop()
+    with pytest.raises(CloudError, match=r"OpenStack at 127\.0\.0\.1: ") as caught:
+        await server_of(config).life()
+    assert "hunter2" not in str(caught.value) + repr(Cloud.of(config))
+
+
+async def test_expired_token_is_renewed(folder: Path) -> None:
+    old = OldMachine()
+    async with cloud(folder, {ID: old}, old.stop) as (config, requests):
+        server = server_of(config)
+        await server.life()
+        server._session._token = "expired"
+        assert await server.life() == "the server is ACTIVE"
+        assert [request.path for request in requests].count("/v3/auth/tokens") == 2
+
+
+async def test_port_is_deleted_to_free_its_address(folder: Path) -> None:
+    old, things = (
+        OldMachine(),
+        server_resources(ID, PORT, ADDRESS) | {"other": {"kind": "port", "address": ADDRESS, "uses": ["else"]}},
+    )
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, requests):
+        await network_of(config).free_address()
+        await network_of(config).free_address()
+    assert things[PORT]["kind"] == "nothing" and things["other"]["kind"] == "port", "other subnets are not touched"
+    assert [request.path for request in requests if request.method == "DELETE"] == [f"/network/v2.0/ports/{PORT}"]
+
+
+async def test_reused_port_is_detached_not_deleted(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET, ports={ADDRESS: PORT}) as (config, requests):
+        await network_of(config).free_address()
+        assert things[PORT]["address"] == ADDRESS and things[ID]["uses"] == []
+        assert [request.path for request in requests if request.method == "DELETE"] == [
+            f"/compute/v2.1/servers/{ID}/os-interface/{PORT}"
+        ]
+
+
+async def test_port_created_with_its_server_cannot_be_reused(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS, made_with=ID)
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET, ports={ADDRESS: PORT}) as (config, _):
+        with pytest.raises(
+            Refused, match=rf"port {PORT} does not exist: .*remove `port` from the node with the address"
+        ):
+            await network_of(config).free_address()
+
+
+async def test_operator_must_free_the_port_without_a_server_id(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, _):
+        with pytest.raises(
+            NotReady, match=rf"address to be free; .*port {PORT} has the address; .*port delete {PORT}`"
+        ):
+            await network_of(config, "", ONE_POLL).free_address()
+    async with cloud(folder, {ID: old}, old.stop, things, ports={ADDRESS: PORT}) as (config, requests):
+        with pytest.raises(NotReady, match=rf"`openstack server remove port {ID} {PORT}`"):
+            await network_of(config, "", ONE_POLL).free_address()
+        assert not [request for request in requests if request.method == "DELETE"]
+
+
+async def test_machine_is_removed_from_the_load_balancer_pool(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
+    things["new"] = {"kind": "member", "uses": [POOL], "member": [POOL, "10.0.0.31", 6443]}
+    async with cloud(folder, {ID: old}, old.stop, things, pool=POOL) as (config, _):
+        await network_of(config).leave_pool()
+    assert [name for name, thing in things.items() if thing["kind"] == "member"] == ["new"]
+    async with cloud(folder, {ID: old}, old.stop, things) as (config, requests):
+        await network_of(config).leave_pool()
+        assert requests == [], "the stack has no load balancer"

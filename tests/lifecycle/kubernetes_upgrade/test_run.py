@@ -1,0 +1,262 @@
+"""Upgrading Kubernetes on a simulated cluster: order, preflight checks, and resuming after an interruption."""
+
+import itertools
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.clients import kubernetes, talos
+from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, CONTROL_PLANE, KUBELET, images
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.kubernetes_upgrade.run import bring
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import Kubernetes, Member, changed
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.provider import refresh
+from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
+from tests.lifecycle.stuck import stuck_on
+from tests.simulator.machine.lab import Lab, until
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+
+PLANES = ("cp1", "cp2", "cp3")
+MACHINES = (*PLANES, "w1")
+_patches = itertools.count(1)
+ORDER = [
+    *((component.name, node) for component in CONTROL_PLANE for node in PLANES),
+    *(("kubelet", name) for name in MACHINES),
+]
+"""The expected order: each control plane component on all control planes, then the kubelets."""
+
+
+class KubernetesUpgrade:
+    """An upgrade of the whole cluster to a version that no earlier test has used."""
+
+    def __init__(self, lab: Lab, version: str = "", timeout: float = 30.0) -> None:
+        self.lab = lab
+        self.version = version or f"v1.35.{next(_patches)}"
+        self.messages: list[str] = []
+        self.kubernetes = Kubernetes(self.version, tuple(map(self._member, MACHINES)), timeout, living=True)
+        self.changes: list[tuple[str, str]] = []
+
+    def _member(self, name: str) -> Member:
+        components = COMPONENTS if name in PLANES else (KUBELET,)
+        images = {component.name: f"registry.k8s.io/{component.name}:{self.version}" for component in components}
+        images["kubelet"] = f"ghcr.io/siderolabs/kubelet:{self.version}"
+        return Member(Machine(name, self.lab.named(name).hardware.address), name in PLANES, images)
+
+    async def run(self, *, adopt: bool = False) -> None:
+        """Run the upgrade, and record each image change in ``changes``."""
+        apply, names = talos.Client.apply, {self.lab.named(name).hardware.address: name for name in MACHINES}
+
+        async def recording_apply(client: talos.Client, configuration: str, **options: Any) -> Any:
+            before, after = images(await client.machine_configuration()), images(configuration)
+            self.changes += [(key, names[client.address]) for key in after if after[key] != before[key]]
+            return await apply(client, configuration, **options)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(talos.Client, "apply", recording_apply)
+            await bring(self.kubernetes, self.lab.credentials(), self.messages.append, adopt=adopt)
+
+    def running(self) -> set[str]:
+        """Return the versions in the nodes' machine configs."""
+        texts = [str(self.lab.named(name).session.text) for name in MACHINES]  # type: ignore[union-attr]
+        return {image.rpartition(":")[2] for text in texts for image in images(text).values()}
+
+
+def is_running(lab: Lab, name: str) -> bool:
+    session = lab.named(name).session
+    return session is not None and session.kubelet.joined and (session.kubeapi is None or session.kubeapi.running)
+
+
+async def api(lab: Lab) -> KubeApi:
+    server = next(node.session.kubeapi for node in map(lab.named, PLANES) if node.session)
+    assert isinstance(server, KubeApi)
+    return server
+
+
+def restarts_with_vip(lab: Lab) -> list[bool]:
+    """For each restart of an API server, whether its machine held the VIP."""
+    kinds = ("vip-taken", "vip-released", "apiserver-restart")
+    holders, restarts = set(), []
+    for event in sorted((event for kind in kinds for event in lab.events(kind)), key=lambda event: event["n"]):
+        if event["event"] == "vip-taken":
+            holders.add(event["machine"])
+        elif event["event"] == "vip-released":
+            holders.discard(event["machine"])
+        else:
+            restarts.append(event["machine"] in holders)
+    assert holders
+    return restarts
+
+
+async def test_each_component_changes_once_control_planes_first(cluster: Lab) -> None:
+    """A Node that the operator has cordoned is upgraded too, and stays cordoned."""
+    upgrade, nodes = KubernetesUpgrade(cluster), (await api(cluster)).nodes
+    await nodes.patch("w1", {"spec": {"unschedulable": True}})
+    await upgrade.run()
+    assert (await (await api(cluster)).nodes.one("w1") or {})["spec"]["unschedulable"]
+    assert upgrade.changes == ORDER
+    # Each API server restarts for its own image and for the scheduler's.
+    assert restarts_with_vip(cluster) == [False] * 2 * len(PLANES)
+    assert upgrade.running() == {upgrade.version}
+    assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.all()} == {
+        upgrade.version
+    }
+
+
+async def test_up_to_date_cluster_is_not_changed(cluster: Lab) -> None:
+    (version,) = KubernetesUpgrade(cluster).running()
+    again = KubernetesUpgrade(cluster, version)
+    await again.run()
+    await again.run(adopt=True)
+    assert again.changes == []
+
+
+class Killed(BaseException):
+    """Simulates a kill: no handler in the program catches it."""
+
+
+async def killed(upgrade: KubernetesUpgrade, after: int) -> bool:
+    """Kill the upgrade after this many applies. Return False if it finished first."""
+    left = after
+
+    def counted(call: Callable[..., Any]) -> Callable[..., Any]:
+        async def counting(*arguments: Any, **options: Any) -> Any:
+            nonlocal left
+            result = await call(*arguments, **options)
+            left -= 1
+            if not left:
+                raise Killed
+            return result
+
+        return counting
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(talos.Client, "apply", counted(talos.Client.apply))
+        try:
+            await upgrade.run()
+        except Killed:
+            return True
+    return False
+
+
+@pytest.mark.parametrize(
+    "after",
+    [
+        pytest.param(after, marks=() if after in {1, 9, 14} else pytest.mark.exhaustive)
+        for after in range(1, len(ORDER) + 1)
+    ],
+)
+async def test_killed_upgrade_resumes_without_repeating_changes(cluster: Lab, after: int) -> None:
+    upgrade = KubernetesUpgrade(cluster)
+    assert await killed(upgrade, after)
+    done = list(upgrade.changes)
+    await upgrade.run()
+    assert Counter(upgrade.changes) == Counter(ORDER) and len(upgrade.changes) == len(ORDER), done
+    assert upgrade.running() == {upgrade.version}
+
+
+async def test_skipping_a_minor_version_is_rejected(cluster: Lab) -> None:
+    expected = (
+        r"cp1 \(.*\): cannot change kube-apiserver to v1\.37\.0: cannot skip a minor version: .* runs v1\.35\.\d+"
+    )
+    with pytest.raises(Refused, match=expected):
+        await KubernetesUpgrade(cluster, "v1.37.0").run()
+    assert "v1.37.0" not in KubernetesUpgrade(cluster).running()
+
+
+async def test_missing_image_fails_before_any_change(cluster: Lab) -> None:
+    upgrade = KubernetesUpgrade(cluster)
+    cluster.faults.set("w1", "image-missing")
+    with pytest.raises(Refused, match=rf"w1 \(.*\): cannot pull ghcr.io/siderolabs/kubelet:{upgrade.version}: "):
+        await upgrade.run()
+    cluster.faults.clear("w1")
+    assert upgrade.changes == []
+
+
+async def test_removed_apis_in_use_fail_before_any_change(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    metric = 'apiserver_requested_deprecated_apis{{group="a.k8s.io",removed_release="{}",resource="{}",version="v1"}} 1'
+    metrics, text = f"{metric.format('1.36', 'going')}\n{metric.format('1.38', 'staying')}\n", kubernetes.Client.text
+
+    async def with_metrics(client: kubernetes.Client, path: str) -> str:
+        return metrics if path == "/metrics" else await text(client, path)
+
+    monkeypatch.setattr(kubernetes.Client, "text", with_metrics)
+    monkeypatch.setattr(
+        "talos_stacks.lifecycle.kubernetes_upgrade.preflight.still_stored",
+        AsyncMock(return_value=["kept of b.k8s.io/v1"]),
+    )
+    upgrade = KubernetesUpgrade(cluster, "v1.36.2")
+    with pytest.raises(Refused) as caught:
+        await upgrade.run()
+    assert [line.partition("; ")[0] for line in str(caught.value).splitlines()] == [
+        "going of a.k8s.io/v1: clients still request this API, which Kubernetes 1.36 removes",
+        "kept of b.k8s.io/v1: objects exist that Kubernetes v1.36.2 cannot read",
+        "nothing was changed",
+    ]
+    assert upgrade.changes == []
+
+
+async def test_all_unreachable_nodes_are_named_before_any_change(cluster: Lab) -> None:
+    upgrade = KubernetesUpgrade(cluster, timeout=6.0)
+    for name in ("cp3", "w1"):
+        await cluster.named(name).power_off()
+    with stuck_on("to return its machine config"), pytest.raises(Refused) as caught:
+        await upgrade.run()
+    assert upgrade.changes == [] and all(f"{name} (" in str(caught.value) for name in ("cp3", "w1"))
+    for name in ("cp3", "w1"):
+        await cluster.named(name).power_on()
+    for name in ("cp3", "w1"):
+        await until(partial(is_running, cluster, name), f"{name} is back")
+
+
+async def test_staged_config_is_not_overwritten(cluster: Lab) -> None:
+    staged = cluster.configuration("w1", "worker", "machine: {sysctls: {vm.swappiness: '1'}}\n", vip=True)
+    before = str(cluster.named("w1").session.text)  # type: ignore[union-attr]
+    await cluster.apply(cluster.named("w1"), staged, talos.ApplyMode.STAGED.value)
+    with pytest.raises(Refused, match=r"w1 \(.*\): a machine config is staged for the next reboot; reboot the node"):
+        await KubernetesUpgrade(cluster).run()
+    await cluster.apply(cluster.named("w1"), before)
+
+
+async def test_removed_feature_gate_is_named_with_its_path(cluster: Lab) -> None:
+    before = str(cluster.named("w1").session.text)  # type: ignore[union-attr]
+    gate = "machine: {kubelet: {extraArgs: {feature-gates: SizeMemoryBackedVolumes=true}}}\n"
+    await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", gate, vip=True))
+    with pytest.raises(
+        Refused,
+        match=r"w1 \(.*\): machine.kubelet.extraArgs.feature-gates: Kubernetes v1.35 removed the feature gate"
+        r" SizeMemoryBackedVolumes, so kubelet would not start",
+    ):
+        await KubernetesUpgrade(cluster).run()
+    await cluster.apply(cluster.named("w1"), before)
+
+
+async def test_refresh_detects_drift_and_keeps_unreachable_nodes(cluster: Lab) -> None:
+    (version,) = KubernetesUpgrade(cluster).running()
+    upgrade = KubernetesUpgrade(cluster, version)
+    nodes = [
+        {"node": item.machine.name, "address": item.machine.address, "images": dict(item.images)}
+        for item in upgrade.kubernetes.members
+    ]
+    inputs = {"version": upgrade.version, "nodes": nodes}
+    refreshed = await refresh.kubernetes(nodes, upgrade.kubernetes, upgrade.lab.credentials())
+    assert changed({**inputs, "nodes": refreshed}, inputs) == []
+    other = KubernetesUpgrade(cluster)
+    target = {
+        "version": upgrade.version,
+        "nodes": [{**item, "images": dict(other.kubernetes.members[0].images)} for item in nodes[:1]],
+    }
+    assert changed({**inputs, "nodes": refreshed}, target) == ["nodes"]
+    gone = Kubernetes(
+        upgrade.version, (Member(Machine("gone", f"{cluster.network}.99"), False, {"kubelet": "k:v1"}),), 3, True
+    )
+    assert await refresh.kubernetes(
+        [{"node": "gone", "images": {"kubelet": "k:v1"}}], gone, upgrade.lab.credentials()
+    ) == [{"node": "gone", "images": {"kubelet": "k:v1"}}]
+    stored = [{"node": "gone", "images": {"kubelet": "k:by-hand"}}]
+    assert await refresh.kubernetes([{"node": "gone"}], gone, upgrade.lab.credentials(), stored) == stored

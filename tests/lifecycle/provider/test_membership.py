@@ -1,0 +1,59 @@
+"""A removal uses the control planes of the current update, not only those stored with the removed node."""
+
+from typing import Any
+
+import pytest
+
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
+from talos_stacks.lifecycle.node_removal import run
+from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.provider.resources.base import Call, Values
+from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+
+OLD = {"node": "cp-1", "address": "192.0.2.1"}
+NEW = {"node": "cp-2", "address": "192.0.2.2"}
+KUBEADM = {"node": "master-1", "address": "192.0.2.9", "kubeadm": True}
+
+
+def properties(node: dict[str, Any], *control_planes: dict[str, Any]) -> Values:
+    settings = {"timeout": 20, "drainTimeout": 5, "goOnUndrained": False, "systemLabelsToWipe": [], "reboot": True}
+    return {**node, "machineType": "controlplane", "controlPlanes": list(control_planes), **settings}
+
+
+@pytest.fixture
+def used(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
+    """Record the control planes that each removal is given."""
+    recorded: list[Any] = []
+
+    async def end(membership: Membership, *_: object) -> None:
+        recorded.extend(membership.control_planes)
+
+    monkeypatch.setattr(run, "end", end)
+    return recorded
+
+
+def call() -> Call:
+    return Call(lambda: None, lambda _: None)  # type: ignore[arg-type,return-value]  # no node is contacted
+
+
+async def test_replaced_control_plane_is_removed_through_its_successor(used: list[Any]) -> None:
+    resource = MembershipResource()
+    await resource.create(properties(NEW, NEW), call())
+    await resource.delete(properties(OLD, OLD), call())
+    assert used == [Machine("cp-1", "192.0.2.1"), Machine("cp-2", "192.0.2.2")]
+
+
+async def test_kubeadm_control_planes_are_used_only_while_in_the_stack(used: list[Any]) -> None:
+    resource = MembershipResource()
+    resource.diff(properties(NEW, NEW), properties(NEW, NEW))
+    await resource.delete(properties(OLD, OLD, NEW, KUBEADM), call())
+    assert used == [Machine("cp-1", "192.0.2.1"), Machine("cp-2", "192.0.2.2")]
+    used.clear()
+    resource.diff(properties(NEW, NEW), properties(NEW, NEW, KUBEADM))
+    await resource.delete(properties(OLD, OLD, NEW, KUBEADM), call())
+    assert KubeadmMachine("master-1", "192.0.2.9") in used
+
+
+async def test_destroy_uses_the_stored_control_planes(used: list[Any]) -> None:
+    await MembershipResource().delete(properties(OLD, OLD, NEW), call())
+    assert used == [Machine("cp-1", "192.0.2.1"), Machine("cp-2", "192.0.2.2")]

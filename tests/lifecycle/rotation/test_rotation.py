@@ -1,0 +1,249 @@
+"""Rotating CAs and the bootstrap token: the config edits, and whole rotations on a simulated cluster."""
+
+import asyncio
+import base64
+import contextlib
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+
+import pytest
+import yaml
+
+from talos_stacks.clients.talos import Client, Credentials, TalosError
+from talos_stacks.clients.talos.kubernetes_images import documents_in
+from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.rotation.ca import rotate
+from talos_stacks.lifecycle.rotation.generate import Authorities, made
+from talos_stacks.lifecycle.rotation.steps import Place, Step, _ca_settings, after, with_token
+from talos_stacks.machinery import client_certificate
+from talos_stacks.machinery.pki import kubernetes_authority, new_token, talos_authority
+from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
+from tests.lifecycle.stuck import stuck_on
+from tests.simulator.machine.lab import Lab, until
+
+NAMES = ("cp1", "cp2", "cp3", "w1")
+NOW = datetime.now(UTC)
+
+
+@pytest.fixture(scope="module")
+def pairs() -> tuple[KeyPair, ...]:
+    return talos_authority(NOW), talos_authority(NOW), talos_authority(NOW)
+
+
+def configuration(own: KeyPair, *accepted: KeyPair, role: str = "controlplane") -> str:
+    def encoded(text: str) -> str:
+        return base64.b64encode(text.encode()).decode()
+
+    machine = {
+        "type": role,
+        "ca": {"crt": encoded(own.crt), "key": encoded(own.key) if role == "controlplane" else ""},
+        **({"acceptedCAs": [{"crt": encoded(pair.crt)} for pair in accepted]} if accepted else {}),
+    }
+    rest = "---\napiVersion: v1alpha1\nkind: HostnameConfig\nhostname: 'off'\n"
+    return yaml.safe_dump({"version": "v1alpha1", "machine": machine, "cluster": {}}) + rest
+
+
+def configured_cas(text: str, place: Place = Place.TALOS) -> tuple[str, tuple[str, ...]]:
+    """Return a machine config's issuing CA and its accepted CAs."""
+    trust = _ca_settings(documents_in(text), place).read()
+    return trust.ca, trust.accepted
+
+
+def crt(*pairs: KeyPair) -> tuple[str, ...]:
+    return tuple(pair.crt.strip() for pair in pairs)
+
+
+@pytest.mark.parametrize("role", ["controlplane", "worker"])
+def test_each_step_advances_and_is_idempotent(pairs: tuple[KeyPair, ...], role: str) -> None:
+    old, new = pairs[:2]
+    text = configuration(old, role=role)
+    expected = {Step.ACCEPT: (old, [new]), Step.ISSUE: (new, [old]), Step.DROP: (new, [])}
+    for step, (own, accepted) in expected.items():
+        text = after(step, text, Place.TALOS, pairs[:2])
+        assert configured_cas(text) == (*crt(own), crt(*accepted))
+        assert after(step, text, Place.TALOS, pairs[:2]) == text
+    machine = next(yaml.safe_load_all(text))["machine"]
+    assert bool(machine["ca"]["key"]) == (role == "controlplane")
+    assert "acceptedCAs" not in machine
+    assert "hostname: 'off'" in text
+
+
+def test_earlier_steps_do_not_undo_later_ones(pairs: tuple[KeyPair, ...]) -> None:
+    old, new = pairs[:2]
+    for text in (configuration(new, old), configuration(new)):
+        assert after(Step.ACCEPT, text, Place.TALOS, pairs[:2]) == text
+        assert after(Step.ISSUE, text, Place.TALOS, pairs[:2]) == text
+
+
+def test_drop_removes_old_cas_but_keeps_user_added_ones(pairs: tuple[KeyPair, ...]) -> None:
+    first, second, third = pairs
+    own = talos_authority(NOW)
+    text = configuration(second, first, third, third, own)
+    text = after(Step.ISSUE, after(Step.ACCEPT, text, Place.TALOS, pairs), Place.TALOS, pairs)
+    assert configured_cas(text)[0] == crt(third)[0]
+    assert configured_cas(after(Step.DROP, text, Place.TALOS, pairs))[1] == crt(own)
+
+
+def test_node_of_another_cluster_is_rejected(pairs: tuple[KeyPair, ...]) -> None:
+    with pytest.raises(Refused, match="its Talos CA never belonged to this stack"):
+        after(Step.ACCEPT, configuration(talos_authority(NOW)), Place.TALOS, pairs)
+
+
+def test_token_edit_changes_nothing_else_and_is_idempotent(pairs: tuple[KeyPair, ...]) -> None:
+    text = configuration(pairs[0])
+    changed = with_token("abcdef.0123456789abcdef", text)
+    assert next(yaml.safe_load_all(changed)) == next(yaml.safe_load_all(text)) | {
+        "cluster": {"token": "abcdef.0123456789abcdef"}
+    }
+    assert with_token("abcdef.0123456789abcdef", changed) == changed
+
+
+def test_generation_keeps_old_secrets_and_issues_a_new_client(pairs: tuple[KeyPair, ...]) -> None:
+    first = {"crt": pairs[0].crt, "key": pairs[0].key}
+    kubernetes = kubernetes_authority(NOW)
+    inputs = {
+        "talosFirst": first,
+        "kubernetesFirst": {"crt": kubernetes.crt, "key": kubernetes.key},
+        "tokenFirst": "abcdef.0123456789abcdef",
+        "kubernetes": 0,
+    }
+    once = made({}, {"talos": 1, "token": 0, **inputs})
+    twice = made({"talos": 1, **once}, {"talos": 2, "token": 1, **inputs})
+    assert once["tokens"] == [inputs["tokenFirst"]] == twice["tokens"][:1] and len(twice["tokens"]) == 2
+    assert once["talosPairs"][0] == first
+    assert twice["talosPairs"][:2] == once["talosPairs"] and len(twice["talosPairs"]) == 3
+    assert twice["talosClient"] != once["talosClient"]
+    assert twice["kubernetesClient"] == once["kubernetesClient"] == {}, "the machine secrets' client is used"
+
+
+@dataclass
+class Rotation:
+    """A rotation of the simulated cluster. Each tuple has the old secret and the new one."""
+
+    lab: Lab
+    talos: tuple[KeyPair, ...]
+    kubernetes: tuple[KeyPair, ...]
+    tokens: tuple[str, ...]
+    messages: list[str] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, lab: Lab) -> "Rotation":
+        """Rotate every kind of secret once."""
+        os, k8s, token = lab.secrets.os, lab.secrets.k8s, lab.secrets.bootstrap_token
+        return cls(lab, (os, talos_authority(NOW)), (k8s, kubernetes_authority(NOW)), (token, new_token()))
+
+    async def run(self, timeout: float = 60.0, leaving: Collection[str] = ()) -> None:
+        machines = [Machine(name, self.lab.named(name).hardware.address) for name in NAMES]
+        authorities = Authorities(self.talos, self.kubernetes)
+        messages = self.messages.append
+        await rotate(authorities, self.tokens, machines[:3], machines[3:], timeout, messages, leaving=leaving)
+
+    async def interrupt_at(self, text: str) -> None:
+        """Start the rotation, and cancel it as soon as it reports this text."""
+        task = asyncio.create_task(self.run())
+        await until(lambda: task.done() or any(text in line for line in self.messages), text)
+        task.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await task
+        assert task.cancelled()
+
+    def cas_by_node(self, place: Place) -> dict[str, tuple[str, tuple[str, ...]]]:
+        sessions = {name: self.lab.named(name).session for name in NAMES}
+        return {name: configured_cas(str(session.text), place) for name, session in sessions.items() if session}
+
+    async def can_join(self, token: str) -> bool:
+        """Return whether a kubelet could register its Node with this token."""
+        session = self.lab.named("cp1").session
+        assert session and isinstance(session.kubeapi, KubeApi)
+        return await session.kubeapi.tokens.takes(token)
+
+    async def is_accepted(self, name: str, authority: KeyPair, trusted: KeyPair) -> bool:
+        client = client_certificate(authority)
+        identity = Credentials(*(pem.encode() for pem in (trusted.crt, client.crt, client.key)))
+        async with Client(self.lab.named(name).hardware.address, identity) as api:
+            try:
+                await api.version()
+            except TalosError:
+                return False
+        return True
+
+
+STEP_MESSAGES = (
+    "trusts the new Talos",
+    "uses the new Talos CA and still",
+    "trusts only the new Talos CA",
+    "trusts the new Kubernetes",
+    "uses the new Kubernetes CA and still",
+    "trusts only the new Kubernetes CA",
+    "uses the new bootstrap token",
+)
+"""The progress message after each step on the first node."""
+
+
+@pytest.mark.asyncio(loop_scope="module")
+@pytest.mark.parametrize(
+    "cuts",
+    [
+        pytest.param((*STEP_MESSAGES[1:6:3], STEP_MESSAGES[-1]), id="sample"),
+        pytest.param(STEP_MESSAGES, marks=pytest.mark.exhaustive, id="all"),
+    ],
+)
+async def test_interrupted_rotation_of_all_secrets_resumes(cluster: Lab, cuts: tuple[str, ...]) -> None:
+    rotation = Rotation.of(cluster)
+    reboots = len(cluster.events("reboot"))
+    old, new = rotation.talos
+    for text in cuts:
+        await rotation.interrupt_at(text)
+    assert await rotation.can_join(rotation.tokens[0]) and await rotation.can_join(rotation.tokens[1]), (
+        "some nodes still have the old one"
+    )
+    await rotation.run()
+    assert [await rotation.can_join(token) for token in rotation.tokens] == [False, True]
+    sessions = [cluster.named(name).session for name in NAMES]
+    assert {session.settings.cluster["token"] for session in sessions if session} == {rotation.tokens[1]}
+    cluster.secrets = replace(cluster.secrets, os=new, k8s=rotation.kubernetes[1], bootstrap_token=rotation.tokens[1])
+    assert set(rotation.cas_by_node(Place.TALOS).values()) == {(*crt(new), ())}
+    assert set(rotation.cas_by_node(Place.KUBERNETES).values()) == {(*crt(rotation.kubernetes[1]), ())}
+    for name in NAMES:
+        assert await rotation.is_accepted(name, new, new)
+        assert not await rotation.is_accepted(name, old, new)
+        assert not await rotation.is_accepted(name, new, old)
+    assert len(cluster.events("reboot")) == reboots
+    assert cluster.events("violation") == [], "one API server restarts at a time, and no kubelet is locked out"
+    assert len(cluster.events("apiserver-restart")) == 3 * 4, "three steps for the CA, and the token"
+    dropped = [line.split()[0] for line in rotation.messages if "trusts only the new Kubernetes CA" in line]
+    assert dropped == ["w1", "cp1", "cp2", "cp3"]
+    lines = len(rotation.messages)
+    await rotation.run()
+    assert [line for line in rotation.messages[lines:] if " new " in line] == []
+
+
+@pytest.mark.asyncio(loop_scope="module")
+async def test_resumed_rotation_waits_for_the_first_control_plane(cluster: Lab) -> None:
+    rotation = replace(Rotation.of(cluster), talos=(cluster.secrets.os,), tokens=())
+    await rotation.interrupt_at("trusts the new Kubernetes")
+    cluster.faults.set("cp1", "clock-skew", seconds=30)
+    try:
+        with stuck_on("clock is not synchronized"), pytest.raises(Refused, match="cp1"):
+            await rotation.run(timeout=5)
+    finally:
+        cluster.faults.clear("cp1", "clock-skew")
+    assert [name for name, (_, accepted) in rotation.cas_by_node(Place.KUBERNETES).items() if accepted] == ["cp1"]
+
+
+@pytest.mark.asyncio(loop_scope="module")
+async def test_dead_node_blocks_rotation_unless_it_is_being_removed(cluster: Lab) -> None:
+    rotation = Rotation.of(cluster)
+    old, new = rotation.talos
+    await cluster.named("w1").power_off()
+    with pytest.raises(Refused, match=r"w1 \(.*the machine config to be applied"):
+        await rotation.run(timeout=8)
+    for name in NAMES[:3]:
+        assert rotation.cas_by_node(Place.TALOS)[name] == (*crt(old), crt(new))
+        assert await rotation.is_accepted(name, old, old) and await rotation.is_accepted(name, new, old)
+    await rotation.run(timeout=20, leaving={"w1"})
+    assert {rotation.cas_by_node(Place.TALOS)[name] for name in NAMES[:3]} == {(*crt(new), ())}
+    assert any("w1" in line and "skipped, because it is being removed" in line for line in rotation.messages)
