@@ -18,7 +18,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands
-from tests.lifecycle.kubernetes_upgrade.test_spec import MACHINES, api
+from tests.lifecycle.kubernetes_upgrade.test_run import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]

@@ -11,7 +11,7 @@ from components.rollout import prepull
 from components.rollout.prepull import InstallerPullError, pull_installers
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.polling import Patience
-from tests.lifecycle.test_upgrade_pulls import HINT, shorten_pulls
+from tests.lifecycle.talos_upgrade.test_image_pulls import HINT, shorten_pulls
 from tests.simulator.machine.lab import Lab, running
 from tests.simulator.machine.test_apply import of_version
 from tests.simulator.machine.test_upgrade import NEXT, SCHEMATIC

@@ -32,7 +32,7 @@ from talos_stacks.simulator.tools.kubernetes import programs
 from talos_stacks.versions import Contract
 from tests.checkout import ROOT
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
-from tests.lifecycle.talos_upgrade.test_run import Way
+from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -195,8 +195,8 @@ async def test_drain_waits_for_disruption_budget_then_moves_pods(client: Client)
 
 async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab, client: Client) -> None:
     """Budgets are checked before the first machine is upgraded, and again when each node is drained."""
-    way = Way(cluster, "w2", "cp1", drain_timeout=6.0)
-    machine, planes, credentials = way.release.machine, way.release.control_planes, way.lab.credentials()
+    upgrade = TalosUpgrade(cluster, "w2", "cp1", drain_timeout=6.0)
+    machine, planes, credentials = upgrade.release.machine, upgrade.release.control_planes, upgrade.lab.credentials()
     cluster.faults.set("w2", "budget-at-zero")
 
     async def budget_counts_pod() -> bool:
@@ -211,12 +211,12 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
     with pytest.raises(NotReady, match=message):
         await wait_until_pods_may_go([machine], planes, credentials, Patience(timeout=6))
     with pytest.raises(Refused, match=r"w2: pods are still on it after .*held-w2: Cannot evict .*loosen their budget"):
-        await way.go()
-    assert not way.happened("installed")
+        await upgrade.run()
+    assert not upgrade.count("installed")
     cluster.faults.clear("w2")
-    way.release = replace(way.release, drain_timeout=30.0)
-    await way.go()
-    assert way.machine.version == way.version and way.happened("installed") == 1
+    upgrade.release = replace(upgrade.release, drain_timeout=30.0)
+    await upgrade.run()
+    assert upgrade.machine.version == upgrade.version and upgrade.count("installed") == 1
 
 
 async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
