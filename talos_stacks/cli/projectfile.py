@@ -8,7 +8,6 @@ from talos_stacks.findings import Place
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, roots
 from talos_stacks.machinery.yaml.load import MappingNode
-from talos_stacks.project import PROJECT
 from talos_stacks.topology.stackfile.values import keys_of
 
 FILE = "Pulumi.yaml"
@@ -39,8 +38,8 @@ def _read_keys(path: Path) -> Mapping[str, Entry]:
 
 def _find_problems(keys: Mapping[str, Entry]) -> Iterator[str]:
     name = keys.get("name")
-    if name is None or name.text != PROJECT:
-        yield f"{_location(name)}: the project's name must be {PROJECT}, which is the prefix of the stack files' keys"
+    if name is None or not name.text:
+        yield f"{_location(name)}: the project has no name; add `name: talos-stacks`"
     runtime = keys.get("runtime")
     runtime_name = runtime.get("name") or runtime if runtime else None
     if runtime_name is None or runtime_name.text != _RUNTIME:

@@ -27,6 +27,7 @@ _APPLIED = "talos:machine/configurationApply:ConfigurationApply"
 _ROTATED = "talos-lifecycle:index:RotatedSecrets"
 _ROTATION = "talos-lifecycle:index:Rotation"
 _FOUNDATION, _NETWORK = "talos-stacks:scaleway:Foundation$", "$scaleway:network/"
+_CLUSTER = "talos-stacks:index:Cluster"
 _INPUT = "machineConfigurationInput"
 _STACK = "pulumi:pulumi:Stack"
 _RENEW_BEFORE = timedelta(days=30)
@@ -63,12 +64,15 @@ def read(stack: StackFile) -> State:
 
 def of(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> State:
     """Build a State from decrypted resources. Raises CliError if they contain no machine secrets."""
+    stack_outputs = _outputs(resources, _STACK)
+    resources = _cluster_resources(resources)
     outputs = _outputs(resources, _SECRETS)
     if not outputs:
         raise CliError(f"stack {stack.name} has no machine secrets yet; run `make up STACK={stack.name}` first")
     try:
         applied = {resource_name(resource): resource for resource in of_type(resources, _APPLIED)}
-        stack_outputs = next(of_type(resources, _STACK), {}).get("outputs")
+        # Earlier releases have the kubeconfig only in the stack outputs.
+        kubeconfig = _outputs(resources, _CLUSTER).get("kubeconfig") or stack_outputs.get("kubeconfig")
         original = from_properties(outputs["machineSecrets"])
         stored = _decode_credentials(normalised(outputs["clientConfiguration"]))
         rotated = Rotated(*(_outputs(resources, kind) for kind in (_ROTATED, _ROTATION)))
@@ -81,7 +85,7 @@ def of(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]
             config,
             {name: resource["urn"] for name, resource in applied.items()},
             {name: reveal((resource.get("inputs") or {}).get(_INPUT)) or "" for name, resource in applied.items()},
-            str(reveal((stack_outputs or {}).get("kubeconfig")) or ""),
+            str(kubeconfig or ""),
             stored.crt,
             rotated.under_way,
             rotated.meanwhile,
@@ -92,11 +96,22 @@ def of(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]
 
 def rotations(stack: StackFile) -> dict[str, int]:
     """Return the number of completed rotations, by their key in the stack file. Raises CliError."""
-    resources = backend.resources(stack)
+    resources = _cluster_resources(backend.resources(stack))
     if not any(of_type(resources, _APPLIED)):
         raise CliError(f"the state of {stack.name} has no nodes; run `make up STACK={stack.name}` first")
     completed = _outputs(resources, _ROTATION)
     return {kind: int(completed.get(kind, 0)) for kind in KINDS}
+
+
+def _cluster_resources(resources: backend.Resources) -> backend.Resources:
+    """Drop what a program has declared beside its Cluster component, which may include other Talos resources."""
+    if not any(of_type(resources, _CLUSTER)):
+        return resources
+    return [resource for resource in resources if _is_in_cluster(resource["urn"])]
+
+
+def _is_in_cluster(urn: str) -> bool:
+    return _CLUSTER in urn.split("::")[2].split("$")
 
 
 def _outputs(resources: backend.Resources, kind: str) -> dict[str, Any]:
@@ -120,10 +135,10 @@ def memberships(stack: StackFile) -> dict[str, list[str]]:
 
 
 def protected(stack: StackFile) -> list[str]:
-    """Return the URNs of protected resources, except those that hold a foundation's data. Raises CliError."""
+    """Return the URNs that ``destroy`` may unprotect: the cluster's and the foundation network's. Raises CliError."""
     resources = backend.resources(stack)
     urns = (resource["urn"] for resource in resources if resource.get("protect") and not resource.get("delete"))
-    return [urn for urn in urns if _FOUNDATION not in urn or _NETWORK in urn]
+    return [urn for urn in urns if _is_in_cluster(urn) or (_FOUNDATION in urn and _NETWORK in urn)]
 
 
 def _valid_credentials(stored: Credentials, bundle: Bundle) -> Credentials:

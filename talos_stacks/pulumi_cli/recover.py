@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.pulumi_cli.processes import command_of
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCK_ENTRY, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
 from talos_stacks.pulumi_state import of_type, resource_name
@@ -107,7 +107,7 @@ def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
     from talos_stacks.pulumi_cli import state_backups  # takes 0.1 s to import, and is rarely needed
 
     try:
-        return state_backups.newest_backups(url, stack.name)
+        return state_backups.newest_backups(url, stack.name, project=project_name(stack.folder))
     except state_backups.BackendUnreadableError:
         return []
 
@@ -135,7 +135,7 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
     """Remove partially written files from a file backend. They can make every Pulumi command fail."""
     if not url.startswith(SCHEME):
         return []
-    files = StateFiles(url, stack.name)
+    files = StateFiles(url, stack.name, project_name(stack.folder))
     partial = files.unreadable()
     if not partial:
         return []

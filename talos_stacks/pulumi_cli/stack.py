@@ -2,11 +2,14 @@
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+
+from talos_stacks.project import PROJECT
 
 MEMBERSHIP_TYPE = "talos-lifecycle:index:Membership"
 """The type token of the resource that every node has in the state."""
@@ -48,6 +51,16 @@ def parse_json(output: str) -> dict[str, Any]:
     """Return the first JSON object in Pulumi's output, which may also contain warnings. Raises ValueError."""
     parsed: dict[str, Any] = json.JSONDecoder().raw_decode(output, output.index("{"))[0]
     return parsed
+
+
+def project_name(folder: Path | None) -> str:
+    """Return the name in the nearest Pulumi.yaml at or above a folder. A user's own program can have any name."""
+    start = (folder or Path()).absolute()
+    for project_file in (parent / "Pulumi.yaml" for parent in (start, *start.parents)):
+        if project_file.is_file():
+            name = re.search(r"^name: *[\"']?([\w.-]+)", project_file.read_text("utf-8-sig", "replace"), re.MULTILINE)
+            return name[1] if name else PROJECT
+    return PROJECT
 
 
 @dataclass(frozen=True)

@@ -43,21 +43,21 @@ class BackendUnreadableError(Exception):
     """The backend does not store files, or does not allow listing them."""
 
 
-def newest_backups(url: str, stack: str, count: int = 5) -> list[StateBackup]:
+def newest_backups(url: str, stack: str, count: int = 5, *, project: str = PROJECT) -> list[StateBackup]:
     """Return the newest backups that are readable and not empty, newest first.
 
     ``url`` is a file or bucket backend, as ``pulumi whoami`` prints it. Raises BackendUnreadableError.
     """
     try:
-        return list(islice((backup for backup in _read_backups(url, stack) if backup.resources), count))
+        return list(islice((backup for backup in _read_backups(url, project, stack) if backup.resources), count))
     except (obstore.exceptions.BaseError, OSError) as error:
         reason = " ".join(str(error).partition("Debug source")[0].split())
         raise BackendUnreadableError(f"cannot list the files in {url}: {reason}") from None
 
 
-def _read_backups(url: str, stack: str) -> Iterator[StateBackup]:
+def _read_backups(url: str, project: str, stack: str) -> Iterator[StateBackup]:
     store = _open_store(url)
-    prefixes = (f".pulumi/backups/{PROJECT}/{stack}/", f".pulumi/stacks/{PROJECT}/")
+    prefixes = (f".pulumi/backups/{project}/{stack}/", f".pulumi/stacks/{project}/")
     entries = [entry for prefix in prefixes for page in obstore.list(store, prefix) for entry in page]
     backups = [
         entry

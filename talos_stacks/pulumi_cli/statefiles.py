@@ -19,28 +19,28 @@ SCHEME = "file://"
 class StateFiles:
     """The files of one stack in a file backend."""
 
-    def __init__(self, url: str, stack: str) -> None:
+    def __init__(self, url: str, stack: str, project: str = PROJECT) -> None:
         """``url`` is the backend's URL, as ``pulumi whoami`` prints it."""
         self._root = Path(url.removeprefix(SCHEME).partition("?")[0]).expanduser() / ".pulumi"
-        self._stack = stack
+        self._stack, self._project = stack, project
 
     def unreadable(self) -> list[Path]:
         """Return unreadable ``.attrs`` files, and temporary state files that were never renamed."""
-        folder = self._root / "stacks" / PROJECT
+        folder = self._root / "stacks" / self._project
         attributes = [path for path in sorted(folder.glob(f"{self._stack}.json*.attrs")) if not _is_json(path)]
         return attributes + sorted(folder.glob(f"{self._stack}.json*.tmp"))
 
     def pending(self) -> list[dict[str, Any]]:
         """Return the pending operations, or none if the state cannot be read."""
         try:
-            state = json.loads((self._root / "stacks" / PROJECT / f"{self._stack}.json").read_text())
+            state = json.loads((self._root / "stacks" / self._project / f"{self._stack}.json").read_text())
         except (OSError, ValueError):
             return []
         return (state["checkpoint"].get("latest") or {}).get("pending_operations") or []
 
     def locks(self) -> Iterator[str]:
         """Yield a description of each lock, in the format of Pulumi's error message."""
-        for path in sorted((self._root / "locks/organization" / PROJECT / self._stack).glob("*.json")):
+        for path in sorted((self._root / "locks/organization" / self._project / self._stack).glob("*.json")):
             yield LOCK_ENTRY_FORMAT.format_map(json.loads(path.read_text()))
 
 

@@ -6,6 +6,7 @@ import time
 
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.recover import holders_in
+from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_cli.statefiles import StateFiles
 from talos_stacks.simulator import control, lifecycle, report
 from talos_stacks.simulator import html_summary as summing_up
@@ -72,7 +73,7 @@ def what_next(run: Run) -> str:
 
 def was_killed(run: Run) -> bool:
     """Tell whether an engine died in the middle of a run: the next one fails until the stack is recovered."""
-    files = StateFiles(run.backend, run.stack)
+    files = StateFiles(run.backend, run.stack, project_name(run.project))
     holders = holders_in("\n".join(files.locks()))
     if any(holder.alive() for holder in holders):  # it is still running
         return False

@@ -8,7 +8,7 @@ from talos_stacks.cli.doctor.results import Seen, Subject
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.findings import plural
-from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_cli.stack_errors import called
 from talos_stacks.pulumi_cli.tools import PULUMI, installed
 from talos_stacks.topology.platforms import PLATFORMS
@@ -38,7 +38,7 @@ def backend(subject: Subject) -> Iterator[Seen]:
 
 
 def _check_stack(subject: Subject, name: str) -> Seen:
-    result = ask(subject.folder, "stack", "ls", "--json", "--project", PROJECT)
+    result = ask(subject.folder, "stack", "ls", "--json", "--project", project_name(subject.folder))
     if result.returncode:
         message = "the state of at least one stack cannot be read"
         return Seen("stack", "bad", message, f"run `make recover STACK={name}` to list its backups")

@@ -1,0 +1,46 @@
+"""The commands in a project that uses ``Cluster`` beside resources of its own."""
+
+from types import SimpleNamespace
+
+from talos_stacks.cli import backend, projectfile, state
+from talos_stacks.machinery import client_certificate, generate_secrets
+from talos_stacks.pulumi_cli.stack import project_name
+from tests.cli.test_state import exported, secret
+
+STACK = SimpleNamespace(name="lab")
+CLUSTER = "example:index:Site$talos-stacks:index:Cluster"
+SECRETS = "talos:machine/secrets:Secrets"
+
+
+def resource(types, **fields):
+    return {"urn": f"urn:pulumi:lab::infra::{types}::name", "type": types.rpartition("$")[2], **fields}
+
+
+def secrets_outputs(bundle):
+    return exported(bundle, client_certificate(bundle.os))["deployment"]["resources"][-1]["outputs"]
+
+
+def test_state_is_read_from_cluster_component_only():
+    unrelated, bundle = generate_secrets("v1.13"), generate_secrets("v1.13")
+    resources = [
+        resource("pulumi:pulumi:Stack", outputs={"kubeconfig": "of another cluster"}),
+        resource(SECRETS, outputs=secrets_outputs(unrelated)),
+        resource(CLUSTER, outputs={"kubeconfig": secret("of this cluster")}),
+        resource(f"{CLUSTER}${SECRETS}", outputs=secrets_outputs(bundle)),
+    ]
+    result = state.of(STACK, resources, {})
+    assert (result.bundle.cluster_id, result.kubeconfig) == (bundle.cluster_id, "of this cluster")
+
+
+def test_destroy_keeps_protection_of_user_resources(monkeypatch):
+    foundation = "talos-stacks:scaleway:Foundation$scaleway"
+    ours = [resource(types, protect=True) for types in (f"{CLUSTER}${SECRETS}", f"{foundation}:network/vpc:Vpc")]
+    kept = [resource(types, protect=True) for types in ("example:index:Database", f"{foundation}:object/bucket:Bucket")]
+    monkeypatch.setattr(backend, "resources", lambda _: [*ours, *kept])
+    assert state.protected(STACK) == [entry["urn"] for entry in ours]
+
+
+def test_project_may_have_any_name(tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text('runtime: python\nname: "my-infra" # a comment\n')
+    projectfile.check(tmp_path)
+    assert project_name(tmp_path / "subfolder") == "my-infra"
