@@ -105,7 +105,7 @@ class _Sync:
         return ""
 
     async def _record_prunable(self, api: Client) -> str:
-        prunable = await Pruning(api, Objects(api), self._wanted).probe()
+        prunable = await Pruning(api, Objects(api), self._wanted).look()
         self._drift = dict.fromkeys(map(str, prunable), UNLISTED)
         return ""
 

@@ -48,7 +48,7 @@ async def membership(
             return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(spec, fleet, patience) else None
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
-        is_member = await EtcdSeat(spec, fleet, patience).is_member()
+        is_member = await EtcdSeat(spec, fleet, patience).taken()
         return None if is_member is None else {} if is_member else {"etcd": REMOVED}
 
 

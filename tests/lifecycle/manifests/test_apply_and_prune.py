@@ -86,7 +86,7 @@ async def test_taken_over_objects_are_skipped_and_the_rest_applied() -> None:
     assert by_name(outcome.changed) == {"ConfigMap default/ours": "is missing"}
 
 
-@pytest.marker.parametrize(
+@pytest.mark.parametrize(
     ("marker", "owner"),
     [
         ({"annotations": {"argocd.argoproj.io/tracking-id": "apps:/ConfigMap:default/a"}}, "Argo CD"),
