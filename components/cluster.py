@@ -103,15 +103,15 @@ class Cluster(pulumi.ComponentResource):
 
     def _register(self, name: str, plan: Plan, network: Ground | None, opts: pulumi.ResourceOptions | None) -> None:
         """Register the components whose state migrations read the state."""
-        self._previous, self._renewal, self._ways = PreviousState(), Renewal(), Ways(plan.topology)
+        self._previous, self._renewal, self._endpoints = PreviousState(), Renewal(), Ways(plan.topology)
         migrations = pulumi.ResourceOptions(
-            state_migrations=[self._previous.read_during(self._renewal.migrate), self._ways.migrate]
+            state_migrations=[self._previous.read_during(self._renewal.migrate), self._endpoints.migrate]
         )
         super().__init__("talos-stacks:index:Cluster", name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
-        self._plan, self._ground = plan, network
-        self._ids = {node: schematic.id for node, schematic in plan.schematics.items()}
-        self._module = PLATFORMS[self._plan.topology.platform.kind]()
+        self._plan, self._network = plan, network
+        self._schematic_ids = {node: schematic.id for node, schematic in plan.schematics.items()}
+        self._platform_module = PLATFORMS[self._plan.topology.platform.kind]()
         self._record = Record()
         self._bring_up = BringUp("bring-up", self._record, pulumi.ResourceOptions(parent=self))
 
@@ -126,7 +126,7 @@ class Cluster(pulumi.ComponentResource):
         await self._bring_up.urn.future()
         changes = {
             "renews a client certificate": self._renewal.done,
-            "changes the endpoints of the nodes": self._ways.has_migrated,
+            "changes the endpoints of the nodes": self._endpoints.has_migrated,
             # A plan records the import ID, which is a path of the process that made the plan.
             "imports the machine secrets": self._secrets_to_import is not None,
             # A preview shows the current secrets, and the update passes new ones to every node.
@@ -143,35 +143,34 @@ class Cluster(pulumi.ComponentResource):
         return None if self._previous.has_secrets or self._record.nodes else self._plan.secrets_source
 
     async def _create_children(self) -> None:
-        """Compare with the record; make what all nodes share, add the nodes, bring them up; register the outputs.
+        """Compare the topology with the state, then register the shared resources, the machines and the rollout.
 
-        Raises ``pulumi.RunError`` before anything is changed, where the stack file asks a living cluster for what it
-        cannot do.
+        Raises ``pulumi.RunError`` before anything is changed if the running cluster cannot make the requested change.
         """
         await self._bring_up.urn.future()
         if self._renewal.done:
-            pulumi.log.info("a client certificate in the state ends in less than a third of its time: it is made anew")
+            pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
         accept(
-            StackChange(self._record, self._plan, self._module.WORDS, self._plan.secrets_source),
-            too_small(self._module, self._plan.topology, self._previous.resources),
+            StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
+            too_small(self._platform_module, self._plan.topology, self._previous.resources),
         )
         source = self._secrets_to_import
-        if source and not self._record.lives and (faults := not_importable(source)):
-            raise refuse(faults)
+        if source and not self._record.lives and (errors := not_importable(source)):
+            raise refuse(errors)
         recovery = Recovery.of(self._plan.topology, self._plan.config)
         if recovery and not self._record.lives:
             await recovery.check()
-        self._share()
+        self._create_shared_resources()
         move = self._plan.topology.move
-        self._takeover = Takeover(self._plan.topology, move) if move else None
+        self._migration = Takeover(self._plan.topology, move) if move else None
         machines, configurations = {}, {}
         for node in self._plan.topology.nodes:
-            machines[node.name] = self._machine(node)
+            machines[node.name] = self._provision(node)
             configurations[node.name] = self._machine_config(node)
-            await _pause()
-        made = [resource for machine in machines.values() for resource in machine.resources]
-        self._adoption.end(made)
-        self._reboots.sum_up(made)
+            await _yield_in_preview()
+        machine_resources = [resource for machine in machines.values() for resource in machine.resources]
+        self._adoption.end(machine_resources)
+        self._reboots.sum_up(machine_resources)
         self._bring_up.run(
             BringUpArgs(
                 self._plan,
@@ -180,14 +179,14 @@ class Cluster(pulumi.ComponentResource):
                 self._secrets.bundle.apply(lambda bundle: bundle.os),
                 machines=machines,
                 configurations={name: configuration.text for name, configuration in configurations.items()},
-                schematics=self._ids,
+                schematics=self._schematic_ids,
                 leaving=self._leaving,
-                takeover=self._takeover,
+                takeover=self._migration,
                 rollout=self._rollout,
                 causes=Causes(self._plan, pulumi.get_stack()),
                 recovery=recovery,
-                provider=self._talos,
-                own_provider=self._own,
+                provider=self._talos_provider,
+                own_provider=self._lifecycle_provider,
                 everything=[
                     self._images,
                     self._platform,
@@ -203,7 +202,7 @@ class Cluster(pulumi.ComponentResource):
         self.nodes = pulumi.Output.from_input(self._node_table())
         self.talosconfig = self._bring_up.talosconfig
         original = self._bring_up.kubeconfig
-        kubeconfig = self._ways.kubeconfig(self._rotation.kubeconfig(original) if self._rotation else original)
+        kubeconfig = self._endpoints.kubeconfig(self._rotation.kubeconfig(original) if self._rotation else original)
         self.outputs = {
             "endpoint": self.endpoint,
             "nodes": self.nodes,
@@ -213,54 +212,59 @@ class Cluster(pulumi.ComponentResource):
         # The commands read it here, because a program need not export it.
         self.register_outputs({"kubeconfig": kubeconfig})
 
-    def _share(self) -> None:
-        """Make what all nodes share, in the order of the work."""
+    def _create_shared_resources(self) -> None:
+        """Register the resources that all nodes share, in the order in which they are needed."""
         plan, topology = self._plan, self._plan.topology
         child = pulumi.ResourceOptions(parent=self)
-        self._talos = talos_provider("talos", topology.image_factory, self)
-        with_talos = pulumi.ResourceOptions(parent=self, provider=self._talos)
+        self._talos_provider = talos_provider("talos", topology.image_factory, self)
+        with_talos = pulumi.ResourceOptions(parent=self, provider=self._talos_provider)
         secrets_args = MachineSecretsArgs.with_source(topology, self._secrets_to_import)
-        first = MachineSecrets("machine-secrets", secrets_args, with_talos)
-        self._rotation = self._rotated(first) if topology.secrets.rotations else None
-        self._secrets = self._rotation or first
-        # Early: its plugin starts meanwhile.
-        self._own = Machines(
+        initial_secrets = MachineSecrets("machine-secrets", secrets_args, with_talos)
+        self._rotation = self._create_rotation(initial_secrets) if topology.secrets.rotations else None
+        self._secrets = self._rotation or initial_secrets
+        # Registered early, so that its plugin starts while the rest is registered.
+        self._lifecycle_provider = Machines(
             "machines",
             self._secrets.credentials,
             child,
             opens_kubeadm=topology.move is not None,
-            cloud=cloud_of(self._module, topology, plan.config),
+            cloud=cloud_of(self._platform_module, topology, plan.config),
         )
-        self._rollout = Rollout(topology, self._ids, self._secrets.credentials, self._leaving, self._record)
-        self._reboots = Reboots(topology, self._module.WORDS.reboots)
+        self._rollout = Rollout(topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record)
+        self._reboots = Reboots(topology, self._platform_module.WORDS.reboots)
         self._machine_gates = first_asked(self._reboots.hook, self._rollout.machine_gates)
         self._machine_order = MachineOrder(
-            topology, self._rollout, self._record.nodes if self._module.WORDS.reboots else ()
+            topology, self._rollout, self._record.nodes if self._platform_module.WORDS.reboots else ()
         )
         self._images = BootImages("boot-images", BootImagesArgs(plan.schematics.values()), with_talos)
         self._adoption = Adoption(self._previous.resources)
-        self._platform = self._module.Platform(
+        self._platform = self._platform_module.Platform(
             topology.platform.kind,
             PlatformArgs(
-                topology, self._ids, self._images.registered, plan.config, self._previous.resources, self._ground
+                topology,
+                self._schematic_ids,
+                self._images.registered,
+                plan.config,
+                self._previous.resources,
+                self._network,
             ),
             child,
         )
 
-    def _rotated(self, first: MachineSecrets) -> SecretsRotation:
-        """Return what was made of the first secrets. `BringUp` owns it, whose record has it before anything changes."""
+    def _create_rotation(self, initial_secrets: MachineSecrets) -> SecretsRotation:
+        """Return the rotated secrets. Their parent is ``BringUp``, so that its state migration reads them."""
         options = pulumi.ResourceOptions(parent=self._bring_up)
-        return SecretsRotation(self._plan.topology, first, self._record, options)
+        return SecretsRotation(self._plan.topology, initial_secrets, self._record, options)
 
     @property
     def _leaving(self) -> list[Node | KubeadmNode]:
-        """The control planes that retire at the end of the run, and those of the kubeadm cluster that is taken over."""
+        """The control planes that retire at the end of this update, and the remaining kubeadm control planes."""
         topology, record = self._plan.topology, self._record
         retiring = [node for node in topology.retiring if node.is_controlplane and node.name in record.memberships]
-        old = topology.move.control_planes if topology.move else ()
-        return [*retiring, *(node for node in old if node.name not in record.departures)]
+        kubeadm_nodes = topology.move.control_planes if topology.move else ()
+        return [*retiring, *(node for node in kubeadm_nodes if node.name not in record.departures)]
 
-    def _machine(self, node: Node) -> ProvisionedNode:
+    def _provision(self, node: Node) -> ProvisionedNode:
         protected = node.is_controlplane and node.name not in self._record.memberships
         args = NodeArgs(
             self._plan.topology,
@@ -269,13 +273,13 @@ class Cluster(pulumi.ComponentResource):
             protected,
             self._machine_gates,
             self._adoption,
-            (self._talos, self._own),
-            self._takeover.leaving(node) if self._takeover else (),
+            (self._talos_provider, self._lifecycle_provider),
+            self._migration.leaving(node) if self._migration else (),
         )
         options = pulumi.ResourceOptions(
             parent=self._platform, depends_on=self._machine_order.machine_dependencies(node)
         )
-        return self._module.Node(node.name, args, options).provisioned
+        return self._platform_module.Node(node.name, args, options).provisioned
 
     def _machine_config(self, node: Node) -> MachineConfig:
         args = MachineConfigArgs(self._plan.topology, node, self._secrets.bundle, self._plan.filled_patches(node))
@@ -316,11 +320,11 @@ def _foundation_network(topology: Topology) -> Ground | None:
     return run_blocking(find_network(topology))
 
 
-async def _pause() -> None:
-    """Let the engine begin with what is registered, and start the plugins, while the rest is assembled: in previews.
+async def _yield_in_preview() -> None:
+    """In a preview, let Pulumi start on the registered resources and their plugins while the rest is registered.
 
-    An update has more to lose than this second: it ends at the first failed output only as long as nothing has begun
-    when all is assembled. Otherwise the SDK waits for every call before it looks at an output.
+    An update gives up this second of time. The SDK fails fast on a failed output only if no registration has started
+    when the program returns. Otherwise it first waits for every pending call.
     """
     if pulumi.runtime.is_dry_run():
         await asyncio.sleep(0)

@@ -142,8 +142,8 @@ def accept(edits: StackChange, beside: Iterable[Finding]) -> None:
 
     ``beside`` holds the platform's errors.
     """
-    if faults := [*analyze(edits, Severity.ERROR), *map(str, beside)]:
-        raise refuse(faults)
+    if errors := [*analyze(edits, Severity.ERROR), *map(str, beside)]:
+        raise refuse(errors)
     for warning in analyze(edits, Severity.WARNING):
         pulumi.log.warn(warning)
     for note in analyze(edits, Severity.NOTE):

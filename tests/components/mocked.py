@@ -113,6 +113,8 @@ def run_program(
             asyncio.run(run())
     finally:
         pulumi.runtime.set_all_config({})
+        settings.SETTINGS.outputs.clear()  # a failed program leaves outputs and calls that would fail the next one
+        settings.SETTINGS.rpc_manager.clear()
         settings.configure(before)
     return monitor
 
