@@ -126,7 +126,7 @@ def test_lifetime_accepts_minutes_hours_and_days(text: str, span: timedelta) -> 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("8d", "8d is longer than 7d: issue a new talosconfig when this one expires"),
+        ("8d", "8d is longer than 7d; issue a new talosconfig when this one expires"),
         ("169h", "169h is longer than 7d"),
         ("999999d", "999999d is longer than 7d"),
         *(

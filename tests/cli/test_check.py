@@ -29,8 +29,8 @@ def test_finding_shows_file_line_nodes_and_hint(checkout: Path, run: Run) -> Non
     assert code == 2
     assert out.splitlines() == [
         "lab: 1 finding",
-        "  patches/worker/70-taint.yaml:3 (lab-worker-01, lab-worker-02): a worker may not give itself the taint gpu;"
-        " use machine.kubelet.extraConfig.registerWithTaints, which counts when the node registers [worker-taint]",
+        "  patches/worker/70-taint.yaml:3 (lab-worker-01, lab-worker-02): a worker may not set the taint gpu on itself;"
+        " use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers [worker-taint]",
     ]
 
 
@@ -47,8 +47,8 @@ def test_json_finding_has_all_keys(checkout: Path, run: Run) -> None:
         "line": 3,
         "path": None,
         "value": "true:NoSchedule",
-        "message": "a worker may not give itself the taint gpu",
-        "cure": "use machine.kubelet.extraConfig.registerWithTaints, which counts when the node registers",
+        "message": "a worker may not set the taint gpu on itself",
+        "cure": "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers",
         "rule": finding["check"],
         "remedy": finding["cure"],
     }
@@ -59,7 +59,7 @@ def test_stack_file_error_shows_its_path(checkout: Path, run: Run) -> None:
     file.write_text(file.read_text().replace("kubernetes: v1.36.2", "kubernetes: v1.99.0"))
     code, out, _ = run("check")
     assert code == 2
-    assert "  Pulumi.lab.yaml:9: versions.kubernetes: v1.99.0 does not run on Talos v1.13.9" in out
+    assert "  Pulumi.lab.yaml:9: versions.kubernetes: v1.99.0 is not supported by Talos v1.13.9" in out
     code, out, _ = run("check", "--output", "json")
     (finding,) = json.loads(out)["findings"]
     assert (finding["file"], finding["line"]) == ("Pulumi.lab.yaml", 9)
@@ -73,12 +73,12 @@ def test_values_that_pulumi_misreads_show_their_lines(checkout: Path, run: Run) 
     assert code == 2
     assert out.splitlines() == [
         "lab: 2 findings",
-        '  Pulumi.lab.yaml:7: data.rack: 010 is 8 for the engine; write 8, or "010" in quotes if it is text',
-        "  Pulumi.lab.yaml:7: data.since: 2024-01-02 is a date for the engine, which adds a time of day;"
+        '  Pulumi.lab.yaml:7: data.rack: 010 is read by Pulumi as 8; use 8, or "010" in quotes if it is a string',
+        "  Pulumi.lab.yaml:7: data.since: 2024-01-02 is read by Pulumi as a date, and gains a time of day;"
         " put it in quotes",
     ]
     code, _, err = run("render", "--stack", "lab")
-    assert code == 1 and "Pulumi.lab.yaml:7: data.rack: 010 is 8" in err
+    assert code == 1 and "Pulumi.lab.yaml:7: data.rack: 010 is read by Pulumi as 8" in err
 
 
 def test_misread_value_is_reported_once(checkout: Path, run: Run) -> None:
@@ -87,8 +87,8 @@ def test_misread_value_is_reported_once(checkout: Path, run: Run) -> None:
     code, out, _ = run("check")
     assert code == 2
     assert out.splitlines()[1:] == [
-        f"  Pulumi.lab.yaml:{len(file.read_text().splitlines())}: rollout.timeout: 0600 is 384 for the engine;"
-        ' write 384, or "0600" in quotes if it is text'
+        f"  Pulumi.lab.yaml:{len(file.read_text().splitlines())}: rollout.timeout: 0600 is read by Pulumi as 384;"
+        ' use 384, or "0600" in quotes if it is a string'
     ]
 
 
@@ -102,7 +102,7 @@ def test_waived_finding_is_not_reported(checkout: Path, run: Run) -> None:
 def test_unknown_stack_is_an_error(checkout: Path, run: Run) -> None:
     code, out, err = run("check", "--stack", "nowhere")
     assert (code, out) == (1, "")
-    assert err.startswith("error: there is no stack nowhere")
+    assert err.startswith("error: no stack nowhere")
 
 
 def test_list_shows_all_check_ids(checkout: Path, run: Run) -> None:
@@ -274,7 +274,7 @@ def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, ru
     code, out, _ = run("check")
     assert code == 2
     assert "kubeadm.waivers[0].check: clocks is not the id of a check of the preflight" in out
-    assert "lists them (is it clock?)" in out
+    assert 'lists them (did you mean "clock"?)' in out
     assert "kubeadm.evidence: evidence cannot be read: No such file or directory" in out
     (checkout / "evidence").mkdir()
     assert "kubeadm.evidence: evidence has no files" in run("check")[1]
@@ -305,9 +305,9 @@ def test_unreadable_stack_file_does_not_hide_other_findings(checkout: Path, run:
     assert (code, err) == (2, "")
     by_location = dict(line.strip().split(": ", 1) for line in out.splitlines())
     assert by_location["lab"] == "1 finding" and by_location["a"] == "1 finding"
-    assert by_location["Pulumi.a.yaml:1"] == "is not YAML: did not find expected node content; correct the file"
+    assert by_location["Pulumi.a.yaml:1"] == "is not valid YAML: did not find expected node content; fix the file"
     second = len(text.splitlines()) + text.splitlines().index("config:") + 1
-    assert by_location[f"Pulumi.b.yaml:{second}"] == "is not YAML: the key config is there twice; correct the file"
+    assert by_location[f"Pulumi.b.yaml:{second}"] == "is not valid YAML: duplicate key config; fix the file"
     code, out, _ = run("check", "--output", "json")
     findings = {item["stack"]: item for item in json.loads(out)["findings"]}
     assert list(findings) == ["a", "b", "c", "d", "lab"] and json.loads(out)["stacks"] == list(findings)
@@ -351,4 +351,4 @@ def test_invalid_stack_name_in_file_name_is_reported(checkout: Path, run: Run) -
     (checkout / "Pulumi.lab.yaml").rename(checkout / "Pulumi.My Stack.yaml")
     code, out, _ = run("check")
     assert code == 2
-    assert "  Pulumi.My Stack.yaml: 'My Stack' is not a stack name: use letters, digits, -, _ and ." in out
+    assert "  Pulumi.My Stack.yaml: 'My Stack' is not a valid stack name: use letters, digits, -, _ and ." in out

@@ -45,7 +45,8 @@ class TestFolders:
             "  - machine.features.hostDNS.forwardKubeDNSToHost: true  patches/worker/70-own.yaml:4 (deletes it)",
             '  - machine.sysctls["vm.max_map_count"]: "262144"  was set by patches/worker/70-own.yaml:3',
             "  ~ machine.install.wipe: false -> true  patches/node/lab-worker-01/70-disk.yaml:3",
-            "  ! machine.install.wipe has changed: the machine is installed and stays where it is; this needs a reset",
+            "  ! machine.install.wipe has changed: Talos is already installed and stays on its disk;"
+            " this needs a reset",
             "1 of 1 nodes differ",
         ]
 
@@ -240,7 +241,7 @@ class TestRunningNodes:
         text = "machine:\n  kubelet:\n    extraConfig:\n      registerWithTaints: [{key: gpu, effect: NoSchedule}]\n"
         (checkout / "patches/worker/70-own.yaml").write_text(text)
         field = "machine.kubelet.extraConfig.registerWithTaints"
-        consequence = "a node registers once, so its taints stay; set them through the Kubernetes API"
+        consequence = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
         code, out, err = run("diff", "--node", "lab-worker-01")
         assert (code, err) == (2, "")
         assert out.splitlines()[-2] == f"  ! {field} has changed: {consequence}"

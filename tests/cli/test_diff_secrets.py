@@ -135,7 +135,7 @@ def test_template_that_inspects_a_secret_is_rejected(run: Run, nodes: FakeNodes)
     nodes.apply()
     (nodes.checkout / PATCH).write_text("machine: {sysctls: {a: \"{{ {'40960': secret('pw')}[secret('pw')] }}\"}}\n")
     code, out, err = run("diff", *NODE)
-    assert (code, out) == (1, "") and "looks into the value of a secret or changes it" in err and SECRET not in err
+    assert (code, out) == (1, "") and "inspects or modifies the value of a secret" in err and SECRET not in err
 
 
 ORDINARY = """machine:

@@ -29,7 +29,7 @@ def test_zone_shows_its_nodes_and_the_effect_of_losing_it() -> None:
     zone = lines.index('    subgraph zone2["dc3<br/>without it, 2 of 3 control planes remain"]')
     assert lines[zone + 1].strip() == 'controlplane2x0["dc3-cp-01<br/>10.3.0.11"]:::controlplane'
     assert lines[zone + 2] == "    end"
-    assert "dc3 has 1 of 3 control planes; losing it leaves 2, and a majority is 2" in diagram.text()
+    assert "dc3 has 1 of 3 control planes; losing it leaves 2, and quorum needs 2" in diagram.text()
 
 
 def test_every_node_is_in_every_format() -> None:

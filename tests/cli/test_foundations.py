@@ -52,7 +52,7 @@ def test_foundation_errors_show_their_lines(checkout: Path, run: Run) -> None:
     code, out, _ = run("check", "--stack", "staging-foundation")
     assert code == 2 and out.splitlines()[0] == "staging-foundation: 2 findings"
     assert "Pulumi.staging-foundation.yaml:10: foundation.gateway" in out
-    assert "Pulumi.staging-foundation.yaml:11: foundation.database.password.versoin: is not a key here" in out
+    assert "Pulumi.staging-foundation.yaml:11: foundation.database.password.versoin: unknown key" in out
 
 
 def test_cluster_is_checked_against_its_foundation_file(checkout: Path, run: Run) -> None:
@@ -60,9 +60,7 @@ def test_cluster_is_checked_against_its_foundation_file(checkout: Path, run: Run
     cluster = checkout / "Pulumi.staging.yaml"
     edit(cluster, "203.0.113.10", "203.0.113.9")
     code, out, _ = run("check", "--stack", "staging")
-    message = (
-        "platform.gateway.address: 203.0.113.9 is not the address of the foundation's gateway, which is 203.0.113.10"
-    )
+    message = "platform.gateway.address: 203.0.113.9 differs from the foundation's gateway address 203.0.113.10"
     assert code == 2 and message in out
     edit(cluster, "foundation: staging-foundation", "foundation: lab")
     _, out, _ = run("check", "--stack", "staging")

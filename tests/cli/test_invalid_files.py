@@ -18,18 +18,18 @@ def unreadable(path: Path) -> None:
     path.symlink_to("/proc/self/mem")
 
 
-_REPLACE_HINT = "put the file itself there"
+_REPLACE_HINT = "replace it with a regular file"
 
 
 @pytest.mark.parametrize(
     ("make", "message", "cure"),
     [
-        (dangling_link, "is a link to nowhere, which is not there", _REPLACE_HINT),
-        (lambda path: path.symlink_to(path.name), "is a link to Pulumi.odd.yaml, which is not there", _REPLACE_HINT),
-        (Path.mkdir, "is a folder, not a file", _REPLACE_HINT),
+        (dangling_link, "is a broken link to nowhere", _REPLACE_HINT),
+        (lambda path: path.symlink_to(path.name), "is a broken link to Pulumi.odd.yaml", _REPLACE_HINT),
+        (Path.mkdir, "is a directory, not a file", _REPLACE_HINT),
         (os.mkfifo, "is not a regular file", _REPLACE_HINT),
         (unreadable, "cannot be read: Input/output error", "make it readable"),
-        (Path.touch, "holds no configuration: it must be a map with the key config", "correct the file"),
+        (Path.touch, "has no configuration: it must be a map with the key config", "fix the file"),
     ],
     ids=["dangling", "loop", "folder", "pipe", "unreadable", "empty"],
 )
@@ -65,7 +65,7 @@ def test_permission_error_is_a_finding_of_its_stack(checkout: Path, run: Run, mo
     [
         ("", "Pulumi.yaml: must be a map with the keys name and runtime"),
         ("- a\n", "Pulumi.yaml: must be a map with the keys name and runtime"),
-        ("name: talos-stacks\nname: again\n", "Pulumi.yaml:2: is not valid YAML: the key name is there twice\n"),
+        ("name: talos-stacks\nname: again\n", "Pulumi.yaml:2: is not valid YAML: duplicate key name\n"),
         ("name: [\n", "Pulumi.yaml:1: is not valid YAML: did not find expected node content\n"),
         (
             "name: other\nruntime: { name: go }\n",

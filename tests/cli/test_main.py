@@ -65,7 +65,7 @@ def test_options_before_the_command_show_the_corrected_line(run: Run) -> None:
 
 def test_unknown_stack_error_lists_available_stacks(run: Run, checkout: Path) -> None:
     code, _, err = run("render", "--stack", "nowhere")
-    assert (code, err) == (1, f"error: there is no stack nowhere in {checkout}; there are: lab\n")
+    assert (code, err) == (1, f"error: no stack nowhere in {checkout}; available stacks: lab\n")
 
 
 def test_unexpected_error_shows_type_and_location_but_not_its_text(

@@ -50,13 +50,14 @@ def test_value_that_pulumi_misreads_is_rejected_with_its_line(tmp_path: Path, te
     with pytest.raises(CliError) as caught:
         value(tmp_path, text)
     assert str(caught.value) == (
-        f'Pulumi.a.yaml:5: x: {text} is {number} for the engine; write {number}, or "{text}" in quotes if it is text'
+        f"Pulumi.a.yaml:5: x: {text} is read by Pulumi as {number};"
+        f' use {number}, or "{text}" in quotes if it is a string'
     )
 
 
 @pytest.mark.parametrize("text", ["2024-01-02", "2024-1-2", "2024-01-02T00:00:00Z", "2024-01-02 10:00:00"])
 def test_date_is_rejected(tmp_path: Path, text: str) -> None:
-    with pytest.raises(CliError, match="is a date for the engine, which adds a time of day; put it in quotes"):
+    with pytest.raises(CliError, match="is read by Pulumi as a date, and gains a time of day; put it in quotes"):
         value(tmp_path, text)
 
 
@@ -64,8 +65,8 @@ def test_infinity_and_numeric_keys_are_rejected(tmp_path: Path) -> None:
     with pytest.raises(CliError) as caught:
         value(tmp_path, ".inf\n    010: {a: 1}")
     assert str(caught.value).splitlines() == [
-        "Pulumi.a.yaml:5: x: .inf is a number that the engine cannot keep; put it in quotes if it is text",
-        "Pulumi.a.yaml:6: 010: 010 is a key that the engine reads as something else; put it in quotes",
+        "Pulumi.a.yaml:5: x: .inf is a number that Pulumi cannot store; put it in quotes if it is a string",
+        "Pulumi.a.yaml:6: 010: 010 is a key that Pulumi does not read as a string; put it in quotes",
     ]
 
 
@@ -126,24 +127,24 @@ def test_encrypted_values_become_placeholders(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("a: [1\n", "Pulumi.a.yaml:1: is not YAML: "),
-        ("- a\n", "Pulumi.a.yaml: holds no configuration"),
+        ("a: [1\n", "Pulumi.a.yaml:1: is not valid YAML: "),
+        ("- a\n", "Pulumi.a.yaml: has no configuration"),
         ("config: 5\n", "Pulumi.a.yaml:1: config must be a map"),
         (
             "config:\n  a: hunter2\n  a: hunter3\n",
-            "Pulumi.a.yaml:3: is not YAML: the key talos-stacks:a is there twice",
+            "Pulumi.a.yaml:3: is not valid YAML: duplicate key talos-stacks:a",
         ),
-        (CLUSTER + CLUSTER, "Pulumi.a.yaml:5: is not YAML: the key config is there twice"),
-        (CLUSTER + "    name: b\n", "Pulumi.a.yaml:5: is not YAML: the key name is there twice"),
-        (CLUSTER + "    ? [a]\n    : b\n", "Pulumi.a.yaml:5: is not YAML: a key must be text"),
-        (CLUSTER + "    x: !a b\n", "Pulumi.a.yaml:5: is not YAML: the tag !a is not supported"),
-        (CLUSTER + "    x: {<<: 5}\n", "Pulumi.a.yaml:5: is not YAML: << needs a map"),
-        (CLUSTER + "---\na: b\n", "Pulumi.a.yaml:6: a second document begins here, which nobody reads"),
-        ("confg:\n  talos-stacks:cluster: {}\n", "Pulumi.a.yaml: has no key config; confg is none"),
+        (CLUSTER + CLUSTER, "Pulumi.a.yaml:5: is not valid YAML: duplicate key config"),
+        (CLUSTER + "    name: b\n", "Pulumi.a.yaml:5: is not valid YAML: duplicate key name"),
+        (CLUSTER + "    ? [a]\n    : b\n", "Pulumi.a.yaml:5: is not valid YAML: a key must be a string"),
+        (CLUSTER + "    x: !a b\n", "Pulumi.a.yaml:5: is not valid YAML: the tag !a is not supported"),
+        (CLUSTER + "    x: {<<: 5}\n", "Pulumi.a.yaml:5: is not valid YAML: << requires a map"),
+        (CLUSTER + "---\na: b\n", "Pulumi.a.yaml:6: starts a second YAML document, which Pulumi ignores"),
+        ("confg:\n  talos-stacks:cluster: {}\n", "Pulumi.a.yaml: has no key config; rename confg to config"),
         ("encryptionsalt: x\n", "Pulumi.a.yaml: has no key config"),
         (
             "config:\n  talos-stacks:clutser: {}\n",
-            "Pulumi.a.yaml:2: has no key talos-stacks:cluster, and talos-stacks:clutser is a key that nothing reads;",
+            "Pulumi.a.yaml:2: has no key talos-stacks:cluster; rename the unused key talos-stacks:clutser to",
         ),
         ("config:\n", "Pulumi.a.yaml: has no key talos-stacks:cluster"),
         (CLUSTER + "    token:\n      secure: v1:abc\n", "Pulumi.a.yaml:2: cluster.token is encrypted"),
@@ -168,7 +169,7 @@ def test_stack_names_come_from_file_names(tmp_path: Path) -> None:
     for name in ("Pulumi.yaml", "Pulumi.b.yaml", "Pulumi.a-1.yaml", "other.yaml"):
         (tmp_path / name).touch()
     assert stacks(tmp_path) == ("a-1", "b")
-    with pytest.raises(CliError, match="there are: a-1, b"):
+    with pytest.raises(CliError, match="available stacks: a-1, b"):
         read("../b", tmp_path)
 
 
@@ -176,5 +177,5 @@ def test_stack_names_come_from_file_names(tmp_path: Path) -> None:
 def test_version_parsed_as_a_number_suggests_the_full_form(tmp_path: Path, key: str, cure: str) -> None:
     file = read("a", write_stack(tmp_path, f"{CLUSTER}    versions: {{{key}: 1.10}}\n"))
     assert [str(fault) for fault in file.faults] == [
-        f"versions.{key}: 1.10 is 1.1 for the engine; write it whole and with its v, such as {cure}"
+        f"versions.{key}: 1.10 is read by Pulumi as 1.1; use the full version with a leading v, such as {cure}"
     ]

@@ -13,7 +13,7 @@ from tests.topology.stacks import valid
 
 def etcd_findings(report: Report) -> list[str]:
     """Return the etcd findings for a single control plane whose etcd state is unknown."""
-    view = View("cp-01", "192.168.1.121", up=None, said="its etcd knows of no leader")
+    view = View("cp-01", "192.168.1.121", up=None, said="etcd has no leader")
     observed = Seen({"cp-01": report}, Upkeep(Etcd.of([view]), {}, None), {})
     return [line for line in _cluster_findings(load(valid()), observed) if "cp-01 is unknown" in line]
 
@@ -24,7 +24,7 @@ def test_unreachable_node_is_not_reported_again_for_etcd() -> None:
 
 def test_unknown_etcd_state_of_a_reachable_node_is_reported() -> None:
     assert etcd_findings(Report(version="v1.13.9")) == [
-        "etcd: cp-01 is unknown: its etcd knows of no leader; look at its console"
+        "etcd: the state of cp-01 is unknown: etcd has no leader; check its console"
     ]
 
 
@@ -36,8 +36,10 @@ def test_remaining_kubeadm_nodes_are_listed_with_their_replacements() -> None:
         for item in members
     ]
     observed = Seen({}, Upkeep(Etcd.of(views), {}, None), {}, foreign=frozenset({"node-1.example.net"}))
-    unknown_members = [line for line in _cluster_findings(topology, observed) if line.startswith("etcd: there is also")]
-    assert len(unknown_members) == 1 and "there is also else" in unknown_members[0]
+    unknown_members = [
+        line for line in _cluster_findings(topology, observed) if line.startswith("etcd: unknown member")
+    ]
+    assert len(unknown_members) == 1 and "unknown member else" in unknown_members[0]
     assert list(_pending_changes(Wanted(topology.model_copy(update={"nodes": ()}), None, {}), observed)) == [
         "master-2: still runs kubeadm; cp-2 replaces it",
         "node-1.example.net: still runs kubeadm; worker-1 replaces it",
