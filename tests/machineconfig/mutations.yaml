@@ -1019,8 +1019,8 @@
       name: storage-of-rack-7
 - rule: firewall-locks-out
   line: >-
-    patches/worker/70-x.yaml:3 (w1): the default action blocks operators and talos-stacks and cp1 from the Talos
-    API (50000/tcp), cp1 from the kubelet (10250/tcp), because no rule allows it; use the firewall section of the
+    patches/worker/70-x.yaml:3 (w1): the default action blocks operators (including talos-stacks) and cp1 from
+    the Talos API (50000/tcp), cp1 from the kubelet (10250/tcp), because no rule allows it; use the firewall section of the
     stack file instead, or allow this traffic [firewall-locks-out]
   files:
     worker/70-x.yaml: |
@@ -1159,7 +1159,7 @@
 - rule: own-argument
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): kubelet will not start: Talos manages the argument cert-dir; remove it
+    patches/worker/70-x.yaml:3 (w1): the kubelet will not start: Talos manages the argument cert-dir; remove it
     [own-argument]
   files:
     worker/70-x.yaml: |

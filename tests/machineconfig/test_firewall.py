@@ -27,7 +27,7 @@ def refused(folder: Path, *texts: str, **changes: Any) -> tuple[str, ...]:
 def test_default_block_without_rules_lists_blocked_traffic(tmp_path: Path) -> None:
     (line,) = refused(tmp_path, ACTION % "block", network__cni="flannel")
     assert line.startswith(
-        "patches/controlplane/70-x.yaml.j2:3 (cp1): the default action blocks operators and talos-stacks"
+        "patches/controlplane/70-x.yaml.j2:3 (cp1): the default action blocks operators (including talos-stacks)"
         " from the Talos API (50000/tcp), w1 from trustd (50001/tcp), w1 from the Kubernetes API (6443/tcp),"
         " w1 from the pod network (4789/udp), because no rule allows it; use the firewall section of the stack file"
     )
@@ -107,7 +107,7 @@ def test_deleting_a_stack_firewall_rule_is_rejected(tmp_path: Path) -> None:
 def test_kubespan_traffic_bypasses_the_firewall(tmp_path: Path) -> None:
     span = "apiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n"
     (line,) = refused(tmp_path, ACTION % "block", span)
-    assert "blocks operators and talos-stacks from the Talos API (50000/tcp), because no rule" in line
+    assert "blocks operators (including talos-stacks) from the Talos API (50000/tcp), because no rule" in line
 
 
 def test_secret_subnets_are_not_checked(tmp_path: Path) -> None:

@@ -27,8 +27,9 @@ def running(kubernetes: str, talos: str = "v1.14.1") -> dict[str, str]:
 
 def test_etcd_that_skips_a_minor_version_is_rejected() -> None:
     assert refused(versions=running("v1.33.5")) == (
-        "versions.talos: v1.14.1 has etcd v3.7, which skips a minor version after the v3.5 that runs: kubeadm's with"
-        " Kubernetes v1.33.5; take Talos v1.13 for the move, or waive this where another etcd runs [kubeadm-etcd]",
+        "versions.talos: v1.14.1 has etcd v3.7, which skips a minor version after the running etcd v3.5 (kubeadm's"
+        " default for Kubernetes v1.33.5); use Talos v1.13 for the migration, or waive this check if another etcd"
+        " version runs [kubeadm-etcd]",
     )
     assert refused(versions=running("v1.34.1")) == ()
 

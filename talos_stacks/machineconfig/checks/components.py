@@ -16,7 +16,7 @@ COMPONENTS = {
 }
 """The control plane static pods, by their key under ``cluster``."""
 _COMPONENT_PATHS = {
-    ("machine", "kubelet"): "kubelet",
+    ("machine", "kubelet"): "the kubelet",
     ("cluster", "etcd"): "etcd",
     **{("cluster", section): name for section, name in COMPONENTS.items()},
 }

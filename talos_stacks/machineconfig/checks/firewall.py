@@ -20,7 +20,7 @@ _EPHEMERAL_PORTS = range(32768, 61000)
 _WIDE_RANGE = 256
 """A rule that covers this many ephemeral ports is not for a single service."""
 _VXLAN = 4789
-_OPERATORS = "operators and talos-stacks"
+_OPERATORS = "operators (including talos-stacks)"
 _HINT = "use the firewall section of the stack file instead, or allow this traffic"
 _Span = tuple[int, int, int]
 """A network as IP version, first address and last address, for fast comparison."""

@@ -23,7 +23,7 @@ def check_network_present(foundation: Foundation) -> Iterator[Finding]:
 def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
     """Reject creation settings on a resource that has an ID, because an existing resource is not modified."""
     for path, part in _parts(foundation):
-        for name in part.made_with if part.id else ():
+        for name in part.creation_fields if part.id else ():
             if name in part.model_fields_set:
                 key = str(type(part).model_fields[name].alias)
                 message = f"applies only to a new resource, but {written(path)}.id names an existing one"

@@ -34,7 +34,7 @@ def _validate_size_step(size: int) -> int:
 class Part(Model):
     """A resource that is either created or already exists."""
 
-    made_with: ClassVar[tuple[str, ...]] = ()
+    creation_fields: ClassVar[tuple[str, ...]] = ()
     """The fields that apply only when the resource is created."""
 
     id: Id | None = None
@@ -44,7 +44,7 @@ class Part(Model):
 class PrivateNetwork(Part):
     """The private network for the nodes and the database."""
 
-    made_with = ("vpc",)
+    creation_fields = ("vpc",)
 
     subnet: Network = Field(examples=["172.16.20.0/24"])
     """The private network's IPv4 range, in CIDR notation."""
@@ -55,7 +55,7 @@ class PrivateNetwork(Part):
 class PublicGateway(Part):
     """The public gateway, which is the only route into and out of the private network."""
 
-    made_with = ("ip", "type")
+    creation_fields = ("ip", "type")
 
     address: Address = Field(examples=["203.0.113.10"])
     """The gateway's public address. Reserve it in advance, because it is part of the node certificates."""
@@ -98,7 +98,7 @@ class DatabasePassword(Model):
 class Database(Part):
     """A managed PostgreSQL database that is reachable only from the private network."""
 
-    made_with = ("address", "type", "postgresql", "high_availability", "volume", "backups")
+    creation_fields = ("address", "type", "postgresql", "high_availability", "volume", "backups")
 
     address: Address | None = None
     """The database's address in the private network. By default, a free one is assigned."""
@@ -123,7 +123,7 @@ class Database(Part):
 class Bucket(Part):
     """An Object Storage bucket."""
 
-    made_with = ("versioning",)
+    creation_fields = ("versioning",)
 
     id: BucketName | None = None
     """The name of an existing bucket. By default, one named <foundation>-<key>-<start of the project ID> is created,
