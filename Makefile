@@ -1,15 +1,15 @@
-# What a person or CI calls. Every target makes what it needs: `make lab` on a fresh machine is enough.
+# Targets for developers and CI. Each builds what it needs: `make lab` works on a fresh machine.
 .DEFAULT_GOAL := help
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
-# Some computers of CI set it: each of the many processes would compile all modules for itself.
+# Some CI runners set this. Without cached bytecode, each of the many processes would compile every module again.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help
-help: ## this list
+help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 $(BIN)/.locked: requirements-dev.txt pyproject.toml
@@ -20,42 +20,43 @@ $(BIN)/.locked: requirements-dev.txt pyproject.toml
 	@touch $@
 
 .PHONY: setup
-setup: $(BIN)/.locked ## the locked Python environment in .venv
+setup: $(BIN)/.locked ## create the locked Python environment in .venv
 
 .PHONY: lock
-lock: setup ## lock the Python packages again, after a change in pyproject.toml
+lock: setup ## update the lock files after a change to pyproject.toml
 	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" pyproject.toml -o requirements.txt
 	$(BIN)/uv pip compile -q --universal --generate-hashes --no-emit-index-url --no-annotate --custom-compile-command "make lock" --extra dev pyproject.toml -o requirements-dev.txt
 
-# One more than two cores: while one whole stack waits for its machines, another works. With more, all wait for a core.
+# One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3
-PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --durations 25 --junit-xml out/$@.xml
+# The JUnit report is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
+PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --no-loadscope-reorder --durations 25 --junit-xml out/$(or $(REPORT),$@).xml
 
-# tests/suites.py divides the tests. TESTS selects from both suites; a test builds what it needs itself, except wheels.
+# tests/suites.py divides the tests. TESTS selects from both suites. A test builds the tools that it needs, except wheels.
 .PHONY: test
-test: setup $(if $(TESTS),wheels) ## the fast tests, with a few whole stacks in the lab; any others: make test TESTS=tests/e2e
+test: setup $(if $(TESTS),wheels) ## run the fast tests, or any others: make test TESTS=tests/e2e
 	@$(BIN)/python -m talos_stacks.simulator.tools pulumi etcd etcdutl
 	@$(PYTEST) $(or $(TESTS),--suite fast)
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-integration
-test-integration: setup tools library tested-kubernetes linters wheels ## the other tests of CI: all platforms, a real Kubernetes, Talos's library
+test-integration: setup tools library tested-kubernetes linters wheels ## run the other CI tests: all platforms, a real Kubernetes, Talos's library
 	@$(PYTEST) --suite integration $(TESTS)
 
 .PHONY: test-exhaustive
-test-exhaustive: setup tools kubernetes wheels ## the tests that CI leaves out because of their length: every platform, kills after every step
-	@$(BIN)/python -m pytest -m exhaustive $(TESTS)
+test-exhaustive: setup tools kubernetes wheels ## run the tests that are too slow for CI, or a part: make test-exhaustive TESTS=tests/chaos REPORT=chaos
+	@$(PYTEST) -m exhaustive $(TESTS)
 
 .PHONY: test-real
-test-real: setup ## the life cycle on four real machines, which it erases after asking: see docs/real-machines.md
+test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/real-machines.md
 	@$(BIN)/python -m tests.real
 
 .PHONY: chaos
-chaos: setup tools ## random edits, faults and kills of a cluster in the lab: make chaos N=1000 [SEED=7] [ENGINE=yes]
+chaos: setup tools ## apply random changes, faults and kills to a simulated cluster: make chaos N=1000 [SEED=7] [ENGINE=yes]
 	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)
 
 .PHONY: check
-check: setup ## formatting, lint, types, import contracts
+check: setup ## check formatting, lint, types and import contracts
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy .
@@ -78,7 +79,7 @@ only-lab: as-variable
 	@$(if $(filter-out lab,$(STACK)),echo "make lab is for the stack lab; for this one: make rehearse STACK=$(STACK)" >&2; exit 1)
 
 .PHONY: lab
-lab: only-lab setup ## bring up a whole cluster on simulated machines
+lab: only-lab setup ## deploy a cluster on simulated machines
 	@$(LAB) up lab
 
 dist/wheels/.locked: requirements.txt
@@ -91,17 +92,17 @@ dist/wheels/.locked: requirements.txt
 wheels: setup dist/wheels/.locked
 
 .PHONY: bundle
-bundle: setup tools wheels ## all that a machine without a way to the Internet needs, in one archive
+bundle: setup tools wheels ## build an archive for air-gapped installation
 	@rm -f dist/wheels/talos_stacks-*
 	@$(BIN)/hatchling build -t wheel -d $(CURDIR)/dist/wheels >/dev/null
 	@$(BIN)/python -m tools.release.bundle dist/wheels $(or $(ARCHIVE),dist/talos-stacks-offline.tar.gz)
 
 .PHONY: tools
-tools: setup ## pulumi, etcd, etcdutl, helm and versitygw, from PATH or built once
+tools: setup ## find pulumi, etcd, etcdutl, helm and versitygw on PATH, or build them once
 	@$(BIN)/python -m talos_stacks.simulator.tools
 
 .PHONY: kubernetes
-kubernetes: setup ## the Kubernetes control planes that LAB_KUBERNETES=real runs, from PATH or built once
+kubernetes: setup ## find the Kubernetes control planes for LAB_KUBERNETES=real on PATH, or build them once
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes
 
 .PHONY: tested-kubernetes
@@ -109,11 +110,11 @@ tested-kubernetes: setup
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.33 v1.34
 
 .PHONY: structure
-structure: setup library ## regenerate talos_stacks/machinery/structure/releases from the types of Talos's own library
+structure: setup library ## regenerate talos_stacks/machinery/structure/releases from the types of Talos's Go library
 	@$(BIN)/python -m tests.oracle.structure
 
 .PHONY: library
-library: setup ## build Talos's own library in three releases, once, to compare machinery/ with it
+library: setup ## build three releases of Talos's Go library once, for the comparison with machinery/
 	@$(BIN)/python -m tests.oracle
 
 .PHONY: linters
@@ -121,7 +122,7 @@ linters: setup
 	@$(BIN)/python -m tests.pipelines
 
 .PHONY: bench
-bench: setup tools ## measure previews, bring-ups, an upgrade and status of up to 200 nodes; takes twenty minutes
+bench: setup tools ## benchmark preview, creation, upgrade and status with up to 200 nodes; takes twenty minutes
 	@$(BIN)/python -m tools.bench
 	@$(BIN)/python -m tools.bench.day_two
 	@$(BIN)/python -m tools.bench.snapshot --output docs/benchmarks.md
@@ -132,29 +133,29 @@ golden: setup ## regenerate the golden renderings in tests/golden
 	@$(BIN)/python -m tests.regenerate
 
 .PHONY: schema
-schema: setup ## regenerate docs/stack.schema.json and topology/inputs.py, after a change in topology/
+schema: setup ## regenerate docs/stack.schema.json and topology/inputs.py after a change to topology/
 	@$(BIN)/talos-stacks schema --write
 	@$(BIN)/python -m tools.topology_inputs
 	@$(BIN)/ruff format --quiet talos_stacks/topology/inputs.py
 
 .PHONY: man
-man: setup ## regenerate the man page, after a change in the options of a command
+man: setup ## regenerate the man page after a change to a command's options
 	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(BIN)/argparse-manpage --module talos_stacks.cli.main --function parser --prog talos-stacks \
 		--project-name talos-stacks --manual-title talos-stacks --description "Talos Linux clusters, from one stack file each" \
 		--format single-commands-section --output docs/talos-stacks.1
 
 .PHONY: screenshot
-screenshot: setup ## regenerate the picture of a rehearsal's page in docs/, with chromium
+screenshot: setup ## regenerate the screenshot of the rehearsal report in docs/; needs chromium
 	@SCREENSHOT=docs/rehearsal.png $(BIN)/python -m pytest -q tests/cli/html_report -k picture
 
 .PHONY: draw
-draw: setup ## regenerate docs/topologies.md, after a change in a stack file
+draw: setup ## regenerate docs/topologies.md after a change to a stack file
 	@$(BIN)/talos-stacks draw --write
 
 .PHONY: fuzz
-fuzz: setup ## random topologies, patches and stack files, new ones every time: make fuzz FUZZ=20000
+fuzz: setup ## test with new random topologies, patches and stack files: make fuzz FUZZ=20000
 	@FUZZ=$(or $(FUZZ),5000) $(BIN)/python -m pytest -q --timeout 0 --hypothesis-show-statistics tests/fuzz
 
 .PHONY: fuzz-oracle
-fuzz-oracle: setup library ## compare machinery/ with Talos's library on new random patches and on all oddities: make fuzz-oracle N=20000
+fuzz-oracle: setup library ## compare machinery/ with Talos's library on new random patches and all edge cases: make fuzz-oracle N=20000
 	@FUZZ_ORACLE=$(or $(N),5000) $(BIN)/python -m pytest -q --timeout 0 tests/oracle

@@ -1,4 +1,4 @@
-"""The same examples every time: new ones are for ``make fuzz``. At the end, how much was compared and tried."""
+"""Select, order and distribute the tests, and provide the fixtures that several packages share."""
 
 import gc
 import os
@@ -14,46 +14,49 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
 from tests.network import allow_loopback_only
-from tests.suites import suite_of
+from tests.suites import KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
 
 if TYPE_CHECKING:
     from tests.simulator.machine.lab import Lab
 
+# Hypothesis uses the same examples every time. `make fuzz` tries new ones.
 settings.register_profile("tests", derandomize=True, database=None, deadline=None)
 settings.load_profile("tests")
-_COUNTED = {
-    "pairs": "answers of machinery/ are those of Talos's own library",
-    "steps": "steps of chaos, each round of them with nothing left to do at its end",
+_COUNTERS = {
+    "pairs": "results of machinery/ match Talos's Go library",
+    "steps": "chaos steps, and every round converged",
 }
-"""What tests count, by the name of the property."""
-_REAL_KUBERNETES = (
-    "tests/simulator/machine/test_kubernetes.py",
-    "tests/e2e/test_kubernetes.py",
-    "tests/e2e/test_takeover.py",
-    "tests/e2e/test_takeover_held_up.py",
-)
-"""The files in which CI starts real API servers. Such a lab takes most of a core while it waits: two starve on two."""
+"""The summary line for each property that tests record with ``record_property``."""
 
 
-class _OneKubernetesAtATime(LoadFileScheduling):
-    """A worker gets whole files, whose tests share their lab, and one worker gets all with a real Kubernetes."""
+def _is_exhaustive(config: pytest.Config) -> bool:
+    return "exhaustive" in config.option.markexpr
+
+
+class _KubernetesAwareScheduling(LoadFileScheduling):
+    """Give each worker whole files, whose tests share a lab, and limit the labs with real API servers.
+
+    Starting a real control plane takes seconds of CPU time, and two such labs can starve each other on two cores. CI
+    runs one at a time. The exhaustive tests run two, or one worker would need more than an hour.
+    """
 
     def _split_scope(self, nodeid: str) -> str:
         file = super()._split_scope(nodeid)
-        return _REAL_KUBERNETES[0] if file in _REAL_KUBERNETES else file
+        if file in KUBEADM and _is_exhaustive(self.config):
+            return "kubeadm"
+        return "kubernetes" if file in (*REAL_KUBERNETES, *KUBEADM) else file
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadFileScheduling:
-    return _OneKubernetesAtATime(config, log)
+    return _KubernetesAwareScheduling(config, log)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Say how many pairs of answers tests/oracle compared, and how many steps of chaos there were."""
-    reports = [each for each in terminalreporter.getreports("passed") if each.when == "call"]
-    for counted, words in _COUNTED.items():
-        count = sum(int(str(value)) for each in reports for name, value in each.user_properties if name == counted)
-        if count:
-            terminalreporter.write_line(f"==> {count} {words}")
+    reports = [report for report in terminalreporter.getreports("passed") if report.when == "call"]
+    properties = [pair for report in reports for pair in report.user_properties]
+    for counter, description in _COUNTERS.items():
+        if count := sum(int(str(value)) for name, value in properties if name == counter):
+            terminalreporter.write_line(f"==> {count} {description}")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -62,8 +65,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
-    config.addinivalue_line("markers", "exhaustive: takes very long, runs with `make test-exhaustive` only")
-    # Some more memory for less time: Python's collector runs less often, and so does that of each engine that starts.
+    config.addinivalue_line("markers", "exhaustive: too slow for CI; only `make test-exhaustive` runs it")
+    # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
     gc.set_threshold(50_000)
     os.environ.setdefault("GOGC", "300")
     # As in the Makefile: without cached bytecode, each of the many processes of a stack compiles every module again.
@@ -71,41 +74,35 @@ def pytest_configure(config: pytest.Config) -> None:
     sys.dont_write_bytecode = False
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not import the files of the other suite, which would cost every worker several seconds."""
+    if config.option.suite and collection_path.match("test_*.py"):
+        return config.option.suite not in suites_in(collection_path.relative_to(config.rootpath).as_posix()) or None
+    return None
+
+
 def pytest_collection_finish() -> None:
-    """Modules and tests stay to the end: no collection of garbage needs to look through them."""
+    """Modules and tests live until the end, so the garbage collector can skip them."""
     gc.freeze()
 
 
-@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave the long tests out, or run them after what they build on: the tests before them on the same cluster.
-
-    Long things come first, so that no worker is left alone with one at the end.
-    """
+    """Select the suite, and start with the slow files, so that no worker is left alone with one at the end."""
     if config.option.suite:
         items[:] = [item for item in items if suite_of(item.nodeid) == config.option.suite]
-    if "exhaustive" not in config.option.markexpr:
-        items[:] = [item for item in items if "exhaustive" not in item.keywords]
-        items.sort(key=_place)
-        return
-    long = set[Path]()
-    for item in reversed(items):
-        if "living" in getattr(item, "fixturenames", ()):
-            if "exhaustive" in item.keywords:
-                long.add(item.path)
-            elif item.path in long:
-                item.add_marker("exhaustive")
+    if not _is_exhaustive(config):
+        items[:] = [item for item in items if not item.get_closest_marker("exhaustive")]
+    items.sort(key=_priority)
 
 
-def _place(item: pytest.Item) -> tuple[bool, bool, bool]:
-    """A real Kubernetes, the other whole stacks, chaos with its three clusters at once, and then all that is short."""
+def _priority(item: pytest.Item) -> tuple[bool, bool, bool]:
     file = item.nodeid.partition("::")[0]
-    return file not in _REAL_KUBERNETES, item.get_closest_marker("stack") is None, file.startswith("tests/chaos/")
+    return file not in (*REAL_KUBERNETES, *KUBEADM), file not in LONGEST, item.get_closest_marker("stack") is None
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator["Lab"]:
-    """Three control planes with real etcd and a worker, in the test's own process; one for all tests of a module."""
+    """Three simulated control planes with real etcd, and a worker, in the test process. A module's tests share it."""
     from tests.simulator.machine.lab import bring_up, etcd, running
 
     async for lab in running(tmp_path_factory.mktemp("cluster"), etcd()):
@@ -115,6 +112,6 @@ async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator["La
 
 @pytest.fixture
 def no_violation(cluster: "Lab") -> Iterator[None]:
-    """Nothing that a test does to the cluster breaks one of the lab's invariants."""
+    """Assert that the test violates none of the simulator's invariants."""
     yield
     assert cluster.events("violation") == []

@@ -1,4 +1,4 @@
-"""Write the golden files anew: `python -m tests.regenerate`, or `make golden`. Read the diff before committing it."""
+"""Regenerate the golden files: `make golden`. Review the diff before you commit it."""
 
 import sys
 from pathlib import Path
@@ -11,22 +11,22 @@ from tests.migration.kubeadm import golden as kubeadm
 
 
 def main() -> None:
-    """Write what has changed, remove what no node has any more, and say so."""
+    """Pin new public names, write the golden files that changed, and delete those of removed nodes."""
     for kind, names in {**SURFACES, "template_variables": template_variables.variables}.items():
         add_pins(kind, names())
-    for folder, wanted in {**golden.everything(), kubeadm.FOLDER: kubeadm.made()}.items():
-        for path in sorted(set(folder.glob("*/*.yaml")) - set(wanted)):
+    for folder, texts in {**golden.everything(), kubeadm.FOLDER: kubeadm.made()}.items():
+        for path in sorted(set(folder.glob("*/*.yaml")) - set(texts)):
             path.unlink()
-            _say("removed", path)
-        for path, text in wanted.items():
+            _report("removed", path)
+        for path, text in texts.items():
             if not path.exists() or path.read_text(encoding="utf-8") != text:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(text, encoding="utf-8")
-                _say("wrote", path)
+                _report("wrote", path)
 
 
-def _say(what: str, path: Path) -> None:
-    sys.stdout.write(f"{what} {path.relative_to(golden.ROOT)}\n")
+def _report(action: str, path: Path) -> None:
+    sys.stdout.write(f"{action} {path.relative_to(golden.ROOT)}\n")
 
 
 if __name__ == "__main__":

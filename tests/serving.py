@@ -1,4 +1,4 @@
-"""An HTTP server of a test's own, on a thread."""
+"""Run an HTTP server for a test in a thread."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -8,7 +8,7 @@ from threading import Thread
 
 @contextmanager
 def served(server: HTTPServer) -> Iterator[str]:
-    """Let it serve until the block ends; gives its URL."""
+    """Serve until the block ends, and yield the server's URL."""
     thread = Thread(target=server.serve_forever, args=(0.01,))
     thread.start()
     try:

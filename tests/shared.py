@@ -1,4 +1,4 @@
-"""The folder beside the checkout that holds schemas and recordings of the real parts."""
+"""Access to ../shared, a folder outside the checkout with schemas and recordings of the real systems."""
 
 import os
 from pathlib import Path

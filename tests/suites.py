@@ -2,7 +2,8 @@
 
 ``make test`` builds only pulumi, etcd and etcdutl, and should take five minutes on two cores. A test belongs to it
 unless an entry of INTEGRATION is the start of its id; FAST has the exceptions. Keep a file whose tests share a cluster
-in one suite. Both targets write the duration of each test to ``out/``.
+in one suite. Tests with the marker ``exhaustive`` run only in ``make test-exhaustive``, and must not depend on unmarked
+tests. All three targets write the duration of each test to ``out/``.
 """
 
 INTEGRATION = (
@@ -53,7 +54,35 @@ FAST = (
     "tests/e2e/test_upgrade.py",
 )
 
+REAL_KUBERNETES = (
+    "tests/simulator/machine/test_kubernetes.py",
+    "tests/e2e/test_real_kubernetes.py",
+    "tests/e2e/test_platform_parity.py",
+    "tests/e2e/test_secrets_encryption.py",
+    "tests/e2e/test_ipv6.py",
+)
+"""The files that start real API servers on Talos. They share one xdist worker."""
+KUBEADM = (
+    "tests/simulator/simulation/test_kubeadm.py",
+    "tests/e2e/test_kubeadm_migration.py",
+    "tests/e2e/test_kubeadm_migration_faults.py",
+)
+"""The files that start a kubeadm cluster. They share that worker in CI, and another in the exhaustive tests."""
+LONGEST = (
+    "tests/chaos/test_chaos.py",
+    "tests/e2e/test_killed_first_update.py",
+    "tests/e2e/test_real_machine_suite.py",
+    "tests/lifecycle/test_chaos.py",
+)
+"""The other files that take the longest. They start next."""
+
 
 def suite_of(test_id):
     """Return ``fast`` or ``integration``."""
     return "integration" if test_id.startswith(INTEGRATION) and not test_id.startswith(FAST) else "fast"
+
+
+def suites_in(file):
+    """Return the suites that can have tests in a file."""
+    entries = [entry for entry in (*INTEGRATION, *FAST) if entry.startswith(f"{file}::")]
+    return {suite_of(file), *map(suite_of, entries)}

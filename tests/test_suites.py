@@ -2,8 +2,8 @@
 
 import re
 
-from tests.suites import FAST, INTEGRATION, suite_of
-from tests.test_architecture import ROOT
+from tests.suites import FAST, INTEGRATION, KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
+from tests.checkout import ROOT
 
 
 def ids_in(folder):
@@ -16,7 +16,12 @@ def ids_in(folder):
 
 def test_every_entry_matches_a_test():
     ids = ids_in(ROOT / "tests")
-    assert [entry for entry in (*INTEGRATION, *FAST) if not any(test.startswith(entry) for test in ids)] == []
+    entries = (*INTEGRATION, *FAST, *REAL_KUBERNETES, *KUBEADM, *LONGEST)
+    assert [entry for entry in entries if not any(test.startswith(entry) for test in ids)] == []
+
+
+def test_no_test_is_in_a_file_that_its_suite_skips():
+    assert [test for test in ids_in(ROOT / "tests") if suite_of(test) not in suites_in(test.partition("::")[0])] == []
 
 
 def test_fast_suite_covers_every_tested_package_the_contract_and_whole_stacks():

@@ -1,4 +1,4 @@
-"""Waiting for a condition, never for a time."""
+"""Poll for a condition, so that no test sleeps for a fixed time."""
 
 import time
 from collections.abc import Callable
@@ -17,5 +17,5 @@ def eventually(
         if value:
             return value
         if time.monotonic() > deadline:
-            raise AssertionError(f"{what} did not come true within {within} s")
+            raise AssertionError(f"timed out after {within} s waiting for {what}")
         time.sleep(every)

@@ -1,0 +1,1 @@
+"""Random changes, faults and kills on a simulated cluster: ``make chaos``."""

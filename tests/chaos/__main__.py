@@ -1,4 +1,4 @@
-"""``python -m tests.chaos --steps 1000 [--seed 7] [--engine]``: more of it than CI has the time for."""
+"""Run a chaos campaign: ``python -m tests.chaos --steps 1000 [--seed 7] [--engine]``."""
 
 import argparse
 import secrets
@@ -9,25 +9,25 @@ from pathlib import Path
 
 from tests.chaos.campaign import campaign
 from tests.chaos.cluster import Cluster
-from tests.chaos.swift import SwiftCluster
+from tests.chaos.forked import ForkedCluster
 
 
 def main() -> None:
-    """Print what happens; a seed that failed belongs in ``test_chaos.py``."""
+    """Print each round. Add a seed that failed to ``SEEDS`` in test_chaos.py."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--steps", type=int, default=100)
-    parser.add_argument("--minutes", type=float, default="inf", help="begin no round after so many")
+    parser.add_argument("--minutes", type=float, default="inf", help="start no round after this many minutes")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(1_000_000))
     parser.add_argument("--engine", action="store_true", help="run `pulumi up`, which takes ten times as long")
     options = parser.parse_args()
-    cluster = Cluster if options.engine else SwiftCluster
+    cluster = Cluster if options.engine else ForkedCluster
     sys.stdout.write(f"==> seed {options.seed}, {options.steps} steps\n")
     with (
         tempfile.TemporaryDirectory() as folder,
         campaign(cluster(Path(folder)), options.seed, partial(print, flush=True)) as chaos,
     ):
-        done = chaos.run(options.steps, options.minutes)
-    sys.stdout.write(f"==> {done} steps: every round ended with nothing left to do and no invariant broken\n")
+        steps = chaos.run(options.steps, options.minutes)
+    sys.stdout.write(f"==> {steps} steps: every round converged, and no invariant was violated\n")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Rounds of operations, faults and kills on one cluster, each of which must end with nothing left to do.
+"""Rounds of changes, faults and kills on one cluster, each of which must converge.
 
-A round edits the stack file, switches faults on, runs ``up`` and may kill it. Whatever came of that, no
-invariant may be broken; and when the faults are gone, one ``up`` brings the cluster to where the file wants it.
+A round edits the stack file, may inject a fault, runs an update and may kill it. No invariant may be violated, whatever
+the outcome. After the fault is cleared, one update must bring the cluster to the desired state.
 """
 
 import math
@@ -14,7 +14,7 @@ import pytest
 
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
-from tests.chaos.operations import COMMANDS, EDITS, Act, nodes, without_retired
+from tests.chaos.operations import COMMANDS, EDITS, Action, delete_retired_entries, names_with_role
 from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
@@ -30,119 +30,117 @@ FAULTS: Mapping[str, Mapping[str, float]] = {
     "rolls-back": {},
     "hangs": {"stage": 5},
 }
-"""One at a time, on one machine: two are more than three control planes can take."""
+"""Only one is active at a time, on one machine. Three control planes cannot tolerate two."""
 
 
 class Campaign:
-    """Owns what may happen to a cluster; the choices follow from the seed alone."""
+    """Chooses what happens to a cluster. The choices depend only on the seed."""
 
-    def __init__(self, cluster: Cluster, seed: int, say: Callable[[str], None]) -> None:
-        """Take a cluster that is whole."""
+    def __init__(self, cluster: Cluster, seed: int, report: Callable[[str], None]) -> None:
         self._cluster = cluster
         self._random = Random(seed)
-        self._say = say
-        self._seen = 0
+        self._report = report
+        self._expected_violations = 0
 
     def run(self, steps: int, minutes: float = math.inf) -> int:
-        """Do that many operations, faults and kills, and end the last round; return how many there were.
+        """Run rounds until there were ``steps`` changes, faults and kills, or ``minutes`` have passed.
 
-        No round begins after so many ``minutes``.
+        The last round always finishes. Returns the number of steps.
         """
         done, end = 0, time.monotonic() + 60 * minutes
         while done < steps and time.monotonic() < end:
             done += self._round()
-            broken = self._violations()[self._seen :]
-            assert not broken, broken
+            violations = self._violations()[self._expected_violations :]
+            assert not violations, violations
         return done
 
     def _violations(self) -> list[Json]:
-        found: list[Json] = control.status(at=self._cluster.run.socket)["violations"]
-        return found
+        return control.status(at=self._cluster.run.socket)["violations"]
 
     def _round(self) -> int:
         if self._random.random() < 0.15:
-            return self._command()
-        steps = [said for _ in range(self._random.randint(1, 6)) if (said := self._act(EDITS))]
-        fault = self._fault() if self._random.random() < 0.5 else ""
-        self._patience(self._cluster.short if fault else self._cluster.long)
+            return self._run_command()
+        steps = [description for _ in range(self._random.randint(1, 6)) if (description := self._perform(EDITS))]
+        fault = self._inject_fault() if self._random.random() < 0.5 else ""
+        self._set_timeout(self._cluster.short_timeout if fault else self._cluster.long_timeout)
         kills = 0
-        while (ended := self._cluster.attempt(self._kill_after())) == "killed":
+        while (outcome := self._cluster.attempt(self._kill_after())) == "killed":
             kills += 1
-        self._say(f"{', '.join(steps) or 'no edit'}; {fault or 'no fault'}; {kills} killed, {ended}")
-        assert fault or ended == "ended well", self._cluster.said
+        self._report(f"{', '.join(steps) or 'no edit'}; {fault or 'no fault'}; {kills} killed, {outcome}")
+        assert fault or outcome == "succeeded", self._cluster.log_tail
         if fault:
-            self._heal()
-            self._patience(self._cluster.long)
-            self._cluster.go_on()
-        self._settled()
+            self._clear_faults()
+            self._set_timeout(self._cluster.long_timeout)
+            self._cluster.resume()
+        self._assert_converged()
         return len(steps) + bool(fault) + kills
 
     def _kill_after(self) -> int:
-        """Choose after how many events a run is killed; 0 lets it end."""
+        """Choose the number of events after which an update is killed. 0 lets it finish."""
         return self._random.choice((1, 1, 1, 2, 2, 3, 5)) if self._random.random() < 0.85 else 0
 
-    def _command(self) -> int:
-        said = self._act(COMMANDS)
-        self._say(said)
-        if "restored" in said:
-            self._seen = len(self._violations())  # the majority was lost on purpose
-        self._settled()
+    def _run_command(self) -> int:
+        description = self._perform(COMMANDS)
+        self._report(description)
+        if "restored" in description:
+            self._expected_violations = len(self._violations())  # Quorum was lost on purpose.
+        self._assert_converged()
         return 1
 
-    def _act(self, table: Mapping[Act, int]) -> str:
-        (act,) = self._random.choices(list(table), list(table.values()))
-        return act(self._cluster, self._random)
+    def _perform(self, table: Mapping[Action, int]) -> str:
+        (action,) = self._random.choices(list(table), list(table.values()))
+        return action(self._cluster, self._random)
 
-    def _fault(self) -> str:
+    def _inject_fault(self) -> str:
         kind = self._random.choice(sorted(FAULTS))
-        name = self._random.choice([*nodes(self._cluster, "controlplane"), *nodes(self._cluster, "worker")])
-        if name not in {each["name"] for each in self._cluster.machines}:
-            return ""  # it is not there before the file is saved
+        name = self._random.choice(
+            [*names_with_role(self._cluster, "controlplane"), *names_with_role(self._cluster, "worker")]
+        )
+        if name not in self._cluster.machines():
+            return ""  # A new node has no machine until the stack file is saved.
         self._cluster.fault(name, kind, **FAULTS[kind])
         return f"{kind} at {name}"
 
-    def _patience(self, seconds: int) -> None:
+    def _set_timeout(self, seconds: int) -> None:
         self._cluster.topology["rollout"]["timeout"] = seconds
         self._cluster.save()
 
-    def _heal(self) -> None:
-        """Take the faults away, and bring back what they keep away, as a person would."""
-        sick = [each["name"] for each in self._cluster.machines if each["faults"]]
-        for name in sick:
+    def _clear_faults(self) -> None:
+        """Clear the faults, and power-cycle the machines that do not recover, as an operator would."""
+        faulty = {name for name, machine in self._cluster.machines().items() if machine["faults"]}
+        for name in faulty:
             control.clear_fault(name, at=self._cluster.run.socket)
-        eventually(lambda: self._at_rest() >= self._names() - {*sick}, within=60, what=f"the boots of all but {sick}")
-        for name in {*sick} - self._at_rest():
+        others = self._cluster.machines().keys() - faulty
+        eventually(lambda: self._stable() >= others, within=60, what=f"the boot of every machine except {faulty}")
+        for name in faulty - self._stable():
             self._cluster.power(name, "cycle")
 
-    def _names(self) -> set[str]:
-        return {each["name"] for each in self._cluster.machines}
-
-    def _at_rest(self) -> set[str]:
-        """The names of machines that go neither up nor down."""
+    def _stable(self) -> set[str]:
+        """Return the machines that are neither starting nor stopping."""
         return {
-            each["name"]
-            for each in self._cluster.machines
-            if each["stage"] in {"running", "maintenance"} and (each["etcd"] is None or each["etcd"]["healthy"])
+            name
+            for name, machine in self._cluster.machines().items()
+            if machine["stage"] in {"running", "maintenance"} and (not machine["etcd"] or machine["etcd"]["healthy"])
         }
 
-    def _joined(self):
-        return {machine["name"] for machine in self._cluster.machines if machine["joined"]}
+    def _joined(self) -> set[str]:
+        return {name for name, machine in self._cluster.machines().items() if machine["joined"]}
 
-    def _settled(self) -> None:
-        """Every node of the file is a Node, no other is, none is cordoned, and a further run has nothing to do."""
-        without_retired(self._cluster)
+    def _assert_converged(self) -> None:
+        """Assert that Kubernetes has exactly the desired Nodes, none is cordoned, and no change is pending."""
+        delete_retired_entries(self._cluster)
         self._cluster.save()
-        # After a kill during the last health gate, the next run has nothing to do while that node still boots.
+        # After a kill during the last health gate, the next update has nothing to do while that node still boots.
         names = {node["name"] for node in self._cluster.topology["nodes"]}
         eventually(lambda: names <= self._joined(), within=120, what="a running kubelet on every node")
-        left = self._cluster.left()
-        assert not left, left
+        problems = self._cluster.problems()
+        assert not problems, problems
 
 
 @contextmanager
-def campaign(cluster: Cluster, seed: int, say: Callable[[str], None]) -> Iterator[Campaign]:
-    """A campaign on a new cluster, whose machines boot and install fast."""
+def campaign(cluster: Cluster, seed: int, report: Callable[[str], None]) -> Iterator[Campaign]:
+    """Start a campaign on a new cluster whose machines boot and install quickly."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LAB_SPEED", "100")
         with cluster.living():
-            yield Campaign(cluster, seed, say)
+            yield Campaign(cluster, seed, report)

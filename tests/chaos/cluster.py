@@ -1,28 +1,24 @@
-"""The cluster of a campaign: the lab stack, and what a person does to it with the engine and `talos-stacks`."""
+"""The cluster of a campaign: the example stack ``lab``, operated with Pulumi and ``talos-stacks``."""
 
-import json
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.simulator import control
-from tests.e2e.support.killing import LONGEST_RUN, holder_of_the_lock, output_of, recover, started, watch
-from tests.e2e.support.rehearsal import CHECKOUT, Json, Rehearsal
+from tests.e2e.support.killing import background_up, kill_engine_when, lock_holder, recover, up_log
+from tests.e2e.support.kubernetes_api import node_leftovers
+from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
 
-WORTH_A_KILL = {"configuration", "installed", "reboot", "boot", "etcd-voting", "etcd-left", "reset", "upgraded"}
+KILL_POINTS = {"configuration", "installed", "reboot", "boot", "etcd-voting", "etcd-left", "reset", "upgraded"}
 
 
 class Cluster(Rehearsal):
-    """Begins with the oldest Talos of the way."""
+    """Starts on the oldest supported Talos, so that there are versions to upgrade to."""
 
-    short, long = 20, 120
-    """Seconds that a run waits for a machine: with a fault, and without."""
-    has_kubernetes = True
-    """Whether a run brings another Kubernetes."""
+    short_timeout, long_timeout = 20, 120
+    """``rollout.timeout`` with a fault, and without one."""
+    can_upgrade_kubernetes = True
 
     def __init__(self, folder: Path) -> None:
-        """Have snapshots kept, and somebody who can read them."""
         super().__init__(folder)
         identity = keys.new_identity()
         self.identity = self.project / "identity.txt"
@@ -33,52 +29,39 @@ class Cluster(Rehearsal):
         default = self.topology["images"]["default"]["extensions"]
         self.topology["images"]["other"] = {"extensions": [*default, "siderolabs/qemu-guest-agent"]}
         self.node("lab-worker-02")["image"] = "other"
-        self.topology["rollout"] = {"timeout": self.long}
+        self.topology["rollout"] = {"timeout": self.long_timeout}
         self.save()
 
     @property
-    def machines(self) -> list[Json]:
-        """What the lab says of each machine."""
-        return control.machines(at=self.run.socket)
+    def log_tail(self) -> str:
+        """The end of the output of the updates."""
+        return up_log(self).read_text()[-4000:]
 
-    @property
-    def said(self) -> str:
-        """The last words of runs."""
-        return output_of(self).read_text()[-4000:]
-
-    def far(self, events: int) -> Callable[[], bool]:
-        """Return what tells whether so many events worth a kill have happened since now; 0 are never enough."""
+    def kill_condition(self, events: int) -> Callable[[], bool]:
+        """Return a condition that holds after this many new ``KILL_POINTS``. For 0 it never holds."""
         since = len(self.journal())
-        return lambda: 0 < events <= sum(each["event"] in WORTH_A_KILL for each in self.journal()[since:])
+        return lambda: 0 < events <= sum(entry["event"] in KILL_POINTS for entry in self.journal()[since:])
 
     def attempt(self, events: int) -> str:
-        """Run ``up``, killed after so many events where there are so many, 0 for never; return how it ended."""
-        far = self.far(events)
-        with started(self) as process:
-            if watch(self, process, holder_of_the_lock(self, process), lambda _: far()):
+        """Run an update until its ``kill_condition`` holds. Return ``killed``, ``failed`` or ``succeeded``."""
+        is_reached = self.kill_condition(events)
+        with background_up(self) as process:
+            if kill_engine_when(self, process, lock_holder(self, process), lambda _: is_reached()):
                 process.wait(60)
                 recover(self)
                 return "killed"
-            return "failed" if process.wait(LONGEST_RUN) else "ended well"
+            return "failed" if process.wait(LONGEST_RUN) else "succeeded"
 
-    def go_on(self) -> None:
-        """Run ``up`` again, which has to end well."""
+    def resume(self) -> None:
+        """Run an update that must succeed."""
         self.up()
 
-    def left(self) -> list[str]:
-        """Return what a further run has to do, and what is wrong with the Nodes."""
-        kubeconfig = self.run.folder / "kubeconfig.test"
-        kubeconfig.touch(mode=0o600)
-        kubeconfig.write_text(self.outputs(secrets=True)["kubeconfig"])
-        found = json.loads(self.command(sys.executable, str(CHECKOUT / "tests/e2e/support/nodes.py"), str(kubeconfig)))
-        names = {each["name"] for each in self.topology["nodes"]}
-        return [*self.steps(), *(name for name, marks in found.items() if marks), *(names ^ found.keys())]
+    def problems(self) -> list[str]:
+        """Return the pending changes, and the Nodes that are missing, unexpected, cordoned or annotated."""
+        leftovers = self.call(node_leftovers, self.kubeconfig())
+        names = {node["name"] for node in self.topology["nodes"]}
+        return [*self.steps(), *(name for name in leftovers if leftovers[name]), *(names ^ leftovers.keys())]
 
     def replace(self, name: str) -> None:
-        """Make a machine anew under its name."""
-        self.talos_stacks("replace", name, "--yes")
-
-    def talos_stacks(self, *arguments: str) -> str:
-        """Run one of the program's own commands inside the lab, and return what it printed."""
-        where = ("--project", str(self.project), "--stack", self.stack)
-        return self.command(sys.executable, "-m", "talos_stacks.cli", *arguments, *where)
+        """Reset a node and let it rejoin under the same name."""
+        self.cli("replace", name, "--yes")

@@ -1,4 +1,4 @@
-"""What a person does to a cluster: edits of its stack file and patches, and commands beside them."""
+"""What an operator does to a cluster: edits of the stack file and patches, and commands."""
 
 import json
 import shutil
@@ -11,152 +11,149 @@ from tests.chaos.cluster import Cluster
 from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
-Act = Callable[[Cluster, Random], str]
-"""Does one thing and returns what it was; empty where the cluster, as it is, does not allow it."""
+Action = Callable[[Cluster, Random], str]
+"""Performs one action and returns its description, or an empty string if the cluster does not allow it now."""
 
-MOST = {"controlplane": 5, "worker": 3}
-FEWEST = {"controlplane": 3, "worker": 1}
-
-
-def nodes(cluster: Cluster, role: str) -> list[str]:
-    """The names of a role's nodes, but of none that retires."""
-    return [each["name"] for each in cluster.topology["nodes"] if each["role"] == role and not each.get("retire")]
+MAX_NODES = {"controlplane": 5, "worker": 3}
+MIN_NODES = {"controlplane": 3, "worker": 1}
 
 
-def upgrade(cluster: Cluster, random: Random) -> str:
-    """Another Talos."""
-    return _next(cluster, "talos", random, last=14)
+def names_with_role(cluster: Cluster, role: str) -> list[str]:
+    """Return the nodes of a role that are not retiring."""
+    return [node["name"] for node in cluster.topology["nodes"] if node["role"] == role and not node.get("retire")]
+
+
+def upgrade_talos(cluster: Cluster, random: Random) -> str:
+    return _bump_version(cluster, "talos", random, last=14)
 
 
 def upgrade_kubernetes(cluster: Cluster, random: Random) -> str:
-    """Another Kubernetes that the Talos on record can run: it changes after Talos did, so not in the same round."""
-    if not cluster.has_kubernetes:
+    """Upgrade to a Kubernetes version that the running Talos supports, ignoring a Talos upgrade in this round."""
+    if not cluster.can_upgrade_kubernetes:
         return ""
-    running = min(each["talos"] for each in cluster.machines)
-    return _next(cluster, "kubernetes", random, last=int(running.split(".")[1]) + 23)
+    running = min(machine["talos"] for machine in cluster.machines().values())
+    return _bump_version(cluster, "kubernetes", random, last=int(running.split(".")[1]) + 23)
 
 
-def _next(cluster: Cluster, what: str, random: Random, last: int) -> str:
-    """The next patch release, or at times the first of the next minor version."""
-    minor, patch = map(int, cluster.topology["versions"][what].removeprefix("v1.").split("."))
+def _bump_version(cluster: Cluster, key: str, random: Random, last: int) -> str:
+    """Set the next patch release, or sometimes the next minor version up to ``last``."""
+    minor, patch = map(int, cluster.topology["versions"][key].removeprefix("v1.").split("."))
     version = f"v1.{minor + 1}.0" if minor < last and random.random() < 0.3 else f"v1.{minor}.{patch + 1}"
-    cluster.topology["versions"][what] = version
-    return f"{what} {version}"
+    cluster.topology["versions"][key] = version
+    return f"{key} {version}"
 
 
-def other_image(cluster: Cluster, random: Random) -> str:
-    """Another schematic under the same version, for one node."""
+def switch_image(cluster: Cluster, random: Random) -> str:
+    """Give one node another schematic of the same Talos version."""
     node = random.choice(cluster.topology["nodes"])
     node["image"] = "default" if node.get("image") == "other" else "other"
     return f"the {node['image']} image for {node['name']}"
 
 
-def edit(cluster: Cluster, random: Random) -> str:
-    """A patch that machines take while they run."""
-    where, number = _level(cluster, random), random.randrange(100_000, 999_999)
-    cluster.patch(f"{where}/90-chaos.yaml", f"machine:\n  sysctls:\n    vm.max_map_count: '{number}'\n")
-    return f"vm.max_map_count {number} for {where}"
+def change_sysctl(cluster: Cluster, random: Random) -> str:
+    """Change a setting that takes effect without a reboot."""
+    folder, number = _patch_folder(cluster, random), random.randrange(100_000, 999_999)
+    cluster.patch(f"{folder}/90-chaos.yaml", f"machine:\n  sysctls:\n    vm.max_map_count: '{number}'\n")
+    return f"vm.max_map_count {number} for {folder}"
 
 
-def edit_that_reboots(cluster: Cluster, random: Random) -> str:
-    """A patch that needs a reboot."""
-    where, number = _level(cluster, random), random.randrange(1000)
-    cluster.patch(f"{where}/91-chaos.yaml", f"machine:\n  env:\n    CHAOS: '{number}'\n")
-    return f"CHAOS={number} for {where}"
+def change_environment(cluster: Cluster, random: Random) -> str:
+    """Change a setting that needs a reboot."""
+    folder, number = _patch_folder(cluster, random), random.randrange(1000)
+    cluster.patch(f"{folder}/91-chaos.yaml", f"machine:\n  env:\n    CHAOS: '{number}'\n")
+    return f"CHAOS={number} for {folder}"
 
 
-def _level(cluster: Cluster, random: Random) -> str:
-    """A folder of patches: mostly that of one node, which takes less time than a role, or all."""
-    return random.choice(["all", *MOST, *(f"node/{name}" for role in MOST for name in nodes(cluster, role))])
+def _patch_folder(cluster: Cluster, random: Random) -> str:
+    """Choose a patch folder. Most belong to one node, which is quicker to roll out than a role or all nodes."""
+    return random.choice(
+        ["all", *MAX_NODES, *(f"node/{name}" for role in MAX_NODES for name in names_with_role(cluster, role))]
+    )
 
 
-def add(cluster: Cluster, random: Random) -> str:
-    """A node that is not there yet."""
-    role = random.choice(sorted(MOST))
-    taken = {each["name"] for each in cluster.topology["nodes"]}
+def add_node(cluster: Cluster, random: Random) -> str:
+    role = random.choice(sorted(MAX_NODES))
+    taken = {node["name"] for node in cluster.topology["nodes"]}
     free = [number for number in range(1, 10) if f"lab-{role}-0{number}" not in taken]
-    if len(nodes(cluster, role)) >= MOST[role]:
+    if len(names_with_role(cluster, role)) >= MAX_NODES[role]:
         return ""
     octet = {"controlplane": 10, "worker": 20}[role] + free[0]
     disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}
     name = f"lab-{role}-0{free[0]}"
-    control.delete_machine(name, at=cluster.run.socket)  # one that has retired: it has an older Talos on its disk
+    control.delete_machine(name, at=cluster.run.socket)  # A retired machine has an older Talos on its disk.
     cluster.topology["nodes"].append({"name": name, "role": role, "address": f"127.0.10.{octet}", "installDisk": disk})
     return f"{name} joins"
 
 
-def retire(cluster: Cluster, random: Random) -> str:
-    """A node that leaves, one at a time; its entry goes when it has left."""
-    role = random.choice(sorted(MOST))
-    if len(nodes(cluster, role)) <= FEWEST[role] or any("retire" in each for each in cluster.topology["nodes"]):
+def retire_node(cluster: Cluster, random: Random) -> str:
+    """Retire a node, unless another is retiring."""
+    role = random.choice(sorted(MAX_NODES))
+    if len(names_with_role(cluster, role)) <= MIN_NODES[role] or any(
+        "retire" in node for node in cluster.topology["nodes"]
+    ):
         return ""
-    name = random.choice(nodes(cluster, role))
+    name = random.choice(names_with_role(cluster, role))
     cluster.node(name)["retire"] = True
     return f"{name} retires"
 
 
-EDITS: Mapping[Act, int] = {
-    upgrade: 1,
+EDITS: Mapping[Action, int] = {
+    upgrade_talos: 1,
     upgrade_kubernetes: 1,
-    other_image: 3,
-    edit: 3,
-    edit_that_reboots: 2,
-    add: 3,
-    retire: 3,
+    switch_image: 3,
+    change_sysctl: 3,
+    change_environment: 2,
+    add_node: 3,
+    retire_node: 3,
 }
-"""What is edited, and how often: what changes every machine takes as long as ten other steps."""
+"""The edits and their weights. One that changes every node takes as long as ten other steps."""
 
 
-def without_retired(cluster: Cluster) -> None:
-    """Take out the entries of nodes that have left, and their patches."""
+def delete_retired_entries(cluster: Cluster) -> None:
+    """Delete the entries and patches of retired nodes."""
     entries: list[Json] = cluster.topology["nodes"]
-    for each in [each for each in entries if each.get("retire")]:
-        entries.remove(each)
-        shutil.rmtree(cluster.project / "patches/node" / each["name"], ignore_errors=True)
+    for node in [node for node in entries if node.get("retire")]:
+        entries.remove(node)
+        shutil.rmtree(cluster.project / "patches/node" / node["name"], ignore_errors=True)
 
 
 def replace(cluster: Cluster, random: Random) -> str:
-    """A machine that is made anew under its name."""
-    name = random.choice([each["name"] for each in cluster.topology["nodes"]])
+    name = random.choice([node["name"] for node in cluster.topology["nodes"]])
     cluster.replace(name)
     return f"{name} is replaced"
 
 
 def snapshot(cluster: Cluster, random: Random) -> str:
-    """A snapshot."""
     return f"a snapshot in {Path(_snapshot(cluster)).name}"
 
 
 def _snapshot(cluster: Cluster) -> str:
-    return str(json.loads(cluster.talos_stacks("etcd", "snapshot", "--output", "json"))["where"])
+    return str(json.loads(cluster.cli("etcd", "snapshot", "--output", "json"))["where"])
 
 
 def restore(cluster: Cluster, random: Random) -> str:
-    """A snapshot; then two control planes lose what they have of etcd, and with it the majority; then a restore."""
-    where = _snapshot(cluster)
-    planes = random.sample(nodes(cluster, "controlplane"), len(nodes(cluster, "controlplane")) // 2 + 1)
+    """Take a snapshot, lose quorum by wiping etcd on a majority of the control planes, and restore."""
+    location = _snapshot(cluster)
+    victims = random.sample(
+        names_with_role(cluster, "controlplane"), len(names_with_role(cluster, "controlplane")) // 2 + 1
+    )
     since = len(cluster.journal())
-    for name in planes:
+    for name in victims:
         cluster.fault(name, "etcd-lost")
-        cluster.power(name, "off")  # all of them, before the first could join again
-    for name in planes:
+        cluster.power(name, "off")  # All are off before the first can rejoin.
+    for name in victims:
         cluster.power(name, "on")
-    for name in planes:
-        booted = {"event": "boot", "machine": name}
-        eventually(
-            lambda: any(booted.items() <= each.items() for each in cluster.journal()[since:]),  # noqa: B023
-            what=f"the boot of {name}",
-        )
+    for name in victims:
+        eventually(lambda name=name: name in cluster.machines_with("boot", since), what=f"the boot of {name}")
         control.clear_fault(name, at=cluster.run.socket)
-    eventually(lambda: not any(_leads(each) for each in cluster.machines), what="the rest to know no leader")
-    cluster.talos_stacks("etcd", "restore", where, "--identity", str(cluster.identity), "--yes")
-    return f"restored after {' and '.join(planes)} lost their data"
+    eventually(lambda: not any(map(_has_quorum, cluster.machines().values())), what="the loss of quorum")
+    cluster.cli("etcd", "restore", location, "--identity", str(cluster.identity), "--yes")
+    return f"restored after {' and '.join(victims)} lost their data"
 
 
-def _leads(machine: Json) -> bool:
-    """Whether its member of etcd answers with a majority behind it."""
+def _has_quorum(machine: Json) -> bool:
     return bool(machine["etcd"] and machine["etcd"]["healthy"])
 
 
-COMMANDS: Mapping[Act, int] = {replace: 3, snapshot: 1, restore: 1}
-"""What is done beside the file, to a cluster that is whole, and how often."""
+COMMANDS: Mapping[Action, int] = {replace: 3, snapshot: 1, restore: 1}
+"""The commands, which run only on a healthy cluster, and their weights."""

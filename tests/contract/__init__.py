@@ -1,0 +1,1 @@
+"""Contract tests: the Talos client and the simulator agree with recordings of real Talos."""

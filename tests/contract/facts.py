@@ -21,7 +21,7 @@ _OWN_VALUE = re.compile(
 )
 """Fields whose values belong to one machine or one moment. Only their presence is compared."""
 _LEFT_OUT = re.compile(r"\.(member|built)$")
-"""Who took the leadership over, which is nobody after an election, and the build date, which a release may lack."""
+"""The new etcd leader, which is empty after an election, and the build date, which a release may lack."""
 _REPLACEMENTS = (
     (r"(?s)\n@@ .*", "\n<hunks>"),
     (r"[\w./-]+/[\w.-]+(:v[\d.]*\d|@sha256:\w+)", "<image>"),
@@ -33,12 +33,12 @@ _REPLACEMENTS = (
 
 def facts(call: Document) -> dict[str, Any]:
     """Return the facts of a call by their paths. A path starts with the name of the method."""
-    found = {}
+    by_path = {}
     for exchange in call["wire"]:
         method = exchange["method"].rpartition("/")[2]
         for path, value in _of_exchange(method, exchange):
-            found[f"{method}.{path}"] = _comparable(path, value)
-    return {path: value for path, value in found.items() if not _LEFT_OUT.search(path)}
+            by_path[f"{method}.{path}"] = _comparable(path, value)
+    return {path: value for path, value in by_path.items() if not _LEFT_OUT.search(path)}
 
 
 def _of_exchange(method: str, exchange: Document) -> Iterator[tuple[str, Any]]:

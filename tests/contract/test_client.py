@@ -9,8 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from talos_stacks.clients.talos import ApplyMode, Code, TalosError
-from talos_stacks.clients.talos import models as results
+from talos_stacks.clients.talos import ApplyMode, Code, TalosError, models
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, STATIC_PODS
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
 from tests.contract.recordings import CLOSED, HANG, STATES, UNTRUSTED, find, load, outcome
@@ -38,9 +37,9 @@ def data(exchange):
 
 def version(wire):
     if len(wire) > 1:  # the Version call was rejected, and the resource was read
-        return results.Version(spec(wire)["version"], "", "", "", rbac=False)
+        return models.Version(spec(wire)["version"], "", "", "", rbac=False)
     info, platform = message(wire)["version"], message(wire)["platform"]
-    return results.Version(info["tag"], info["arch"], platform["name"], platform["mode"], "features" in message(wire))
+    return models.Version(info["tag"], info["arch"], platform["name"], platform["mode"], "features" in message(wire))
 
 
 def since_start(events):
@@ -54,14 +53,14 @@ def services(wire):
         last_event = info["events"]["events"][-1]["msg"]
         text = re.sub(r"(?s)^Health check failed: | \(last log .*", "", last_event)
         has_crashed = any("going to restart" in event["msg"] for event in since_start(info["events"]["events"]))
-        return results.Service(info["id"], info["state"], healthy, text, has_crashed=has_crashed)
+        return models.Service(info["id"], info["state"], healthy, text, has_crashed=has_crashed)
 
     return {info["id"]: service(info) for info in message(wire)["services"]}
 
 
 def disks(wire):
     return tuple(
-        results.Disk(
+        models.Disk(
             size=int(disk.get("size", 0)),
             **{key: disk.get(key, "") for key in ("device_name", "model", "serial", "wwid", "bus_path")},
             **{key: key in disk for key in ("system_disk", "readonly")},
@@ -73,8 +72,8 @@ def disks(wire):
 def machine_status(wire):
     status = spec(wire)["status"]
     unmet = tuple((condition["name"], condition["reason"]) for condition in status.get("unmet_conditions", ()))
-    stage = results.Stage[spec(wire)["stage"].removeprefix("MACHINE_STAGE_")]
-    return results.MachineStatus(stage, "ready" in status, unmet)
+    stage = models.Stage[spec(wire)["stage"].removeprefix("MACHINE_STAGE_")]
+    return models.MachineStatus(stage, "ready" in status, unmet)
 
 
 def clock(wire):
@@ -88,7 +87,7 @@ def schematic(wire):
 
 
 def component(wire):
-    return results.Running(spec(wire)["image"], resources(wire)[0]["metadata"]["version"])
+    return models.Running(spec(wire)["image"], resources(wire)[0]["metadata"]["version"])
 
 
 def kubeconfig(_):
@@ -98,7 +97,7 @@ def kubeconfig(_):
 
 def members(wire):
     return tuple(
-        results.EtcdMember(
+        models.EtcdMember(
             int(member["id"]),
             member.get("hostname", ""),
             tuple(member["peer_urls"]),
@@ -112,7 +111,7 @@ def members(wire):
 def etcd_status(wire):
     status = message(wire)["member_status"]
     numbers = ("member_id", "leader", "raft_index", "raft_term", "raft_applied_index", "db_size", "db_size_in_use")
-    return results.EtcdStatus(
+    return models.EtcdStatus(
         **{key: int(status.get(key, 0)) for key in numbers},
         is_learner="is_learner" in status,
         errors=tuple(status.get("errors", ())),
@@ -123,13 +122,13 @@ def etcd_status(wire):
 
 def alarms(wire):
     raised = message(wire).get("member_alarms", ())
-    return tuple(results.EtcdAlarm(int(alarm["member_id"]), alarm["alarm"]) for alarm in raised)
+    return tuple(models.EtcdAlarm(int(alarm["member_id"]), alarm["alarm"]) for alarm in raised)
 
 
 def applied(wire):
     answer = message(wire)
     mode = ApplyMode[answer.get("mode", "REBOOT")]
-    return results.Applied(mode, answer.get("mode_details", ""), tuple(answer.get("warnings", ())))
+    return models.Applied(mode, answer.get("mode_details", ""), tuple(answer.get("warnings", ())))
 
 
 WITHOUT_RESULT = ("pull_ok", "bootstrap", "bootstrap_recover", "defragment", "disarm", "forfeit")
@@ -146,7 +145,7 @@ RESULTS = {
     "clock": clock,
     "has_db": lambda _: True,
     "schematic": schematic,
-    **{each.name: component for each in (*STATIC_PODS, KUBELET)},
+    **{pod.name: component for pod in (*STATIC_PODS, KUBELET)},
     "manifests": lambda wire: {resource["metadata"]["id"]: [MANIFEST] for resource in resources(wire)},
     "kubeconfig": kubeconfig,
     "members": members,

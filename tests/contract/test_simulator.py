@@ -49,16 +49,17 @@ def mismatches(name, simulated) -> Iterator[Mismatch]:
 @pytest.mark.parametrize("name", STATES)
 def test_simulator_answers_as_recorded(name, simulated):
     unlisted = [
-        f"{each.call} as {each.role}: {each.path}: Talos has {each.real!r}, the simulator {each.simulated!r}"
-        for each in mismatches(name, simulated)
-        if not any(map(each.is_covered_by, DIFFERENCES))
+        f"{mismatch.call} as {mismatch.role}: {mismatch.path}:"
+        f" Talos has {mismatch.real!r}, the simulator {mismatch.simulated!r}"
+        for mismatch in mismatches(name, simulated)
+        if not any(map(mismatch.is_covered_by, DIFFERENCES))
     ]
     assert not unlisted, "\n".join(unlisted)
 
 
 def test_every_listed_difference_still_occurs(simulated):
-    found = [mismatch for name in STATES for mismatch in mismatches(name, simulated)]
-    assert [listed for listed in DIFFERENCES if not any(each.is_covered_by(listed) for each in found)] == []
+    actual = [mismatch for name in STATES for mismatch in mismatches(name, simulated)]
+    assert [entry for entry in DIFFERENCES if not any(mismatch.is_covered_by(entry) for mismatch in actual)] == []
 
 
 @pytest.mark.parametrize("name", [*find("timeline-reboot"), *find("timeline-reset-graceful")])

@@ -1,4 +1,4 @@
-"""Labs for tests: one that a module shares, and those that a test has for itself."""
+"""Fixtures that provide labs: shared by a module, or private to one test."""
 
 import json
 from collections.abc import Iterator
@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from tests.e2e.support.kubeadm import cluster_configuration, migration_topology
 from tests.e2e.support.rehearsal import Rehearsal
-from tests.e2e.support.taking_over import configuration, topology
 
 
 @pytest.fixture(autouse=True, scope="module")
-def fast() -> Iterator[None]:
-    """Machines boot and install in moments: the tests are about what happens, not about how long it takes."""
+def fast_clock() -> Iterator[None]:
+    """Make simulated boots and installations almost instant."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LAB_SPEED", "100")
         yield
@@ -20,7 +20,7 @@ def fast() -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    """The lab stack, up."""
+    """The example stack ``lab``, deployed."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     with rehearsal.living():
         yield rehearsal
@@ -28,25 +28,24 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 @pytest.fixture
 def rehearsal(tmp_path: Path) -> Iterator[Rehearsal]:
-    """The lab stack, not started."""
-    found = Rehearsal(tmp_path)
+    """The example stack ``lab``, with its lab not yet started."""
+    rehearsal = Rehearsal(tmp_path)
     try:
-        yield found
+        yield rehearsal
     finally:
-        found.down()
+        rehearsal.down()
 
 
 @pytest.fixture
-def moving(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal]:
-    """A kubeadm cluster, up, and a stack that takes it over, with nothing done yet.
+def migration(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal]:
+    """A running kubeadm cluster and an undeployed stack that migrates it.
 
-    A test may edit its topology, and the ClusterConfiguration of kubeadm.
+    An indirect parameter is a function that changes the rehearsal and kubeadm's ClusterConfiguration before the start.
     """
-    rehearsal, cluster = Rehearsal(tmp_path), configuration()
-    rehearsal.topology = topology()
-    getattr(request, "param", lambda *_: None)(rehearsal, cluster)
-    (tmp_path / "kubeadm.yaml").write_text(json.dumps(cluster))
-    monkeypatch.setenv("LAB_SPEED", "100")
+    rehearsal, configuration = Rehearsal(tmp_path), cluster_configuration()
+    rehearsal.topology = migration_topology()
+    getattr(request, "param", lambda *_: None)(rehearsal, configuration)
+    (tmp_path / "kubeadm.yaml").write_text(json.dumps(configuration))
     monkeypatch.setenv("LAB_KUBEADM", str(tmp_path / "kubeadm.yaml"))
     rehearsal.save()
     try:

@@ -1,12 +1,11 @@
-"""The lab stack, from nothing to a cluster and through its everyday changes."""
+"""Create the example stack ``lab``, change its nodes and destroy it. The tests run in order on one cluster."""
 
 import json
-import sys
 
 import pytest
 import yaml
 
-from tests.e2e.support.rehearsal import Json, Rehearsal
+from tests.e2e.support.rehearsal import Rehearsal
 
 pytestmark = pytest.mark.stack
 
@@ -14,28 +13,30 @@ NODES = ["lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03", "l
 WORKER_3 = {"name": "lab-worker-03", "role": "worker", "address": "127.0.10.23"}
 
 
-def like(cluster: Rehearsal, node: Json) -> Json:
-    """Return a node with the rest taken from the last node of the stack."""
-    last: Json = cluster.topology["nodes"][-1]
-    return last | node
+def resource_steps(cluster: Rehearsal) -> dict[str, str]:
+    """Return the previewed operations, without those on the stack's root resource."""
+    return {name: op for name, op in cluster.steps().items() if "Stack" not in name}
 
 
-def test_up_brings_every_machine_into_the_cluster(cluster: Rehearsal) -> None:
-    configured = [entry["machine"] for entry in cluster.journal("configuration")]
-    assert sorted(configured) == NODES
-    assert [entry["machine"] for entry in cluster.journal("etcd-bootstrap")] == ["lab-controlplane-01"]
-    assert {entry["machine"] for entry in cluster.journal("etcd-voting")} >= set(NODES[1:3])
+def urns(cluster: Rehearsal) -> list[str]:
+    return [resource["urn"] for resource in cluster.state()]
+
+
+def test_first_update_configures_every_node_and_bootstraps_once(cluster: Rehearsal) -> None:
+    assert sorted(cluster.machines_with("configuration")) == NODES
+    assert cluster.machines_with("etcd-bootstrap") == ["lab-controlplane-01"]
+    assert set(cluster.machines_with("etcd-voting")) >= set(NODES[1:3])
     assert cluster.journal("violation") == []
 
 
-def test_up_again_with_a_refresh_changes_nothing(cluster: Rehearsal) -> None:
+def test_second_update_with_refresh_changes_nothing(cluster: Rehearsal) -> None:
     before = len(cluster.journal("configuration"))
     assert cluster.steps() == {}
     assert "39 unchanged" in cluster.up("--refresh")
     assert len(cluster.journal("configuration")) == before
 
 
-def test_the_outputs_are_a_kubeconfig_a_talosconfig_and_a_table(cluster: Rehearsal) -> None:
+def test_outputs_are_kubeconfig_talosconfig_nodes_and_endpoint(cluster: Rehearsal) -> None:
     outputs = cluster.outputs(secrets=True)
     kubeconfig, talosconfig = yaml.safe_load(outputs["kubeconfig"]), yaml.safe_load(outputs["talosconfig"])
     assert kubeconfig["clusters"][0]["cluster"]["server"] == "https://127.0.10.5:6443"
@@ -46,13 +47,13 @@ def test_the_outputs_are_a_kubeconfig_a_talosconfig_and_a_table(cluster: Rehears
     assert outputs["endpoint"] == "https://127.0.10.5:6443"
 
 
-def test_stack_output_alone_shows_nothing_secret(cluster: Rehearsal) -> None:
+def test_stack_output_hides_secrets_by_default(cluster: Rehearsal) -> None:
     outputs = cluster.outputs()
     assert outputs["kubeconfig"] == outputs["talosconfig"] == "[secret]"
     assert "PRIVATE KEY" not in json.dumps(outputs)
 
 
-def test_the_talos_api_is_never_reached_through_the_vip(cluster: Rehearsal) -> None:
+def test_talos_api_is_never_reached_through_the_vip(cluster: Rehearsal) -> None:
     targets = [
         resource["inputs"].get(key)
         for resource in cluster.state()
@@ -62,33 +63,32 @@ def test_the_talos_api_is_never_reached_through_the_vip(cluster: Rehearsal) -> N
     assert targets and "127.0.10.5" not in targets
 
 
-def test_an_added_node_touches_only_itself(cluster: Rehearsal) -> None:
-    cluster.topology["nodes"].append(like(cluster, WORKER_3))
+def test_adding_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
+    cluster.topology["nodes"].append(cluster.topology["nodes"][-1] | WORKER_3)
     cluster.save()
     created = {
         f"{kind} lab-worker-03" for kind in ("Node", "MachineConfig", "Membership", "Release", "ConfigurationApply")
     }
-    steps = {name: op for name, op in cluster.steps().items() if "Stack" not in name}
-    assert steps == dict.fromkeys(created, "create")
-    before = len(cluster.journal("configuration"))
+    assert resource_steps(cluster) == dict.fromkeys(created, "create")
+    since = len(cluster.journal())
     cluster.up()
-    assert [entry["machine"] for entry in cluster.journal("configuration")[before:]] == ["lab-worker-03"]
+    assert cluster.machines_with("configuration", since) == ["lab-worker-03"]
 
 
-def test_a_renamed_node_touches_only_itself(cluster: Rehearsal) -> None:
+def test_renaming_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
     node = cluster.topology["nodes"][-1]
     old, node["name"] = node["name"], "lab-worker-renamed"
     cluster.save()
-    touched = {name.split()[1] for name in cluster.steps() if "Stack" not in name}
+    touched = {name.split()[1] for name in resource_steps(cluster)}
     node["name"] = old
     cluster.save()
     assert touched == {"lab-worker-03", "lab-worker-renamed"}
 
 
-def test_a_worker_that_retires_touches_only_itself(cluster: Rehearsal) -> None:
+def test_retiring_a_worker_changes_only_that_worker(cluster: Rehearsal) -> None:
     cluster.topology["nodes"][-1]["retire"] = True
     cluster.save()
-    steps = {name: op for name, op in cluster.steps().items() if "Stack" not in name}
+    steps = resource_steps(cluster)
     assert set(steps.values()) == {"delete"}
     assert {name.split()[1] for name in steps} == {"lab-worker-03"}
     before = len(cluster.journal("configuration"))
@@ -98,7 +98,7 @@ def test_a_worker_that_retires_touches_only_itself(cluster: Rehearsal) -> None:
     cluster.save()
 
 
-def test_another_first_control_plane_moves_neither_bootstrap_nor_machines(cluster: Rehearsal) -> None:
+def test_reordering_control_planes_changes_neither_bootstrap_nor_configs(cluster: Rehearsal) -> None:
     nodes = cluster.topology["nodes"]
     cluster.topology["nodes"] = [nodes[1], nodes[0], *nodes[2:]]
     cluster.save()
@@ -109,32 +109,32 @@ def test_another_first_control_plane_moves_neither_bootstrap_nor_machines(cluste
     assert not [name for name in steps if name.startswith("ConfigurationApply")]
 
 
-def test_machines_that_disappear_are_refused_together_by_name(cluster: Rehearsal) -> None:
-    nodes, before = cluster.topology["nodes"], cluster.state()
+def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) -> None:
+    nodes, before = cluster.topology["nodes"], urns(cluster)
     cluster.topology["nodes"] = [nodes[0], *nodes[4:]]
     cluster.save()
     configured = len(cluster.journal("configuration"))
-    said = cluster.up(fails=True)
+    output = cluster.up(fails=True)
     cluster.topology["nodes"] = nodes
     cluster.save()
     assert (
         "lab-controlplane-02 (127.0.10.12) and lab-controlplane-03 (127.0.10.13) are missing, but are 2 of the 3"
-        in said
+        in output
     )
-    assert "lab-worker-01 (127.0.10.21) is missing, but is a worker of this cluster" in said
-    assert "nothing was changed" in said and "Traceback" not in said
-    assert [resource["urn"] for resource in cluster.state()] == [resource["urn"] for resource in before]
+    assert "lab-worker-01 (127.0.10.21) is missing, but is a worker of this cluster" in output
+    assert "nothing was changed" in output and "Traceback" not in output
+    assert urns(cluster) == before
     assert len(cluster.journal("configuration")) == configured
 
 
-def test_destroy_is_refused_and_the_command_for_it_ends_clean(cluster: Rehearsal) -> None:
-    there = [resource["urn"] for resource in cluster.state()]
+def test_pulumi_destroy_is_blocked_and_destroy_command_resets_nodes(cluster: Rehearsal) -> None:
+    before = urns(cluster)
     options = ("--parallel", "100", "--continue-on-error")
     output = cluster.pulumi("destroy", "--yes", "--skip-preview", "--non-interactive", *options, fails=True)
     assert "cannot be deleted" in output and "it is protected" in output
-    assert [resource["urn"] for resource in cluster.state()] == there
+    assert urns(cluster) == before
     assert cluster.journal("violation") == []
-    before = len(cluster.journal("reset"))
-    cluster.command(sys.executable, "-m", "talos_stacks.cli", "destroy", "--stack", "lab", "--yes")
+    since = len(cluster.journal())
+    cluster.cli("destroy", "--yes")
     assert cluster.state() == []
-    assert sorted(entry["machine"] for entry in cluster.journal("reset")[before:]) == NODES
+    assert sorted(cluster.machines_with("reset", since)) == NODES

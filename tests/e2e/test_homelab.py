@@ -1,12 +1,11 @@
-"""The homelab stack on a simulated Proxmox VE, under its own addresses."""
+"""The example stack ``homelab`` on a simulated Proxmox VE. The tests run in order on one cluster."""
 
-import sys
 from collections.abc import Iterator
 
 import pytest
 import yaml
 
-from tests.e2e.support.killing import output_of, started
+from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal, name_of
 from tests.waiting import eventually
 
@@ -33,11 +32,11 @@ def homelab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 def inputs(rehearsal: Rehearsal, kind: str) -> dict[str, Json]:
     """Return the inputs of all resources of a kind, by resource name."""
-    found = (resource for resource in rehearsal.state() if resource["type"].endswith(f":{kind}"))
-    return {name_of(resource["urn"]).split(maxsplit=1)[1]: resource["inputs"] for resource in found}
+    resources = (resource for resource in rehearsal.state() if resource["type"].endswith(f":{kind}"))
+    return {name_of(resource["urn"]).split(maxsplit=1)[1]: resource["inputs"] for resource in resources}
 
 
-def test_every_vm_has_the_shape_that_talos_needs(homelab: Rehearsal) -> None:
+def test_every_vm_has_the_settings_that_talos_needs(homelab: Rehearsal) -> None:
     machines = inputs(homelab, "VmLegacy")
     assert {name: vm["memory"] for name, vm in machines.items()} == {
         "talos-controlplane-01": {"dedicated": 8192, "floating": 0},
@@ -58,7 +57,7 @@ def test_every_vm_has_the_shape_that_talos_needs(homelab: Rehearsal) -> None:
         assert vm["vmId"] == int(address.split("/")[0].split(".")[3]), name
 
 
-def test_only_the_gpu_node_has_the_device_the_modules_and_its_own_image(homelab: Rehearsal) -> None:
+def test_only_gpu_node_has_the_device_modules_and_image(homelab: Rehearsal) -> None:
     machines = inputs(homelab, "VmLegacy")
     devices = {name: vm.get("hostpcis", []) for name, vm in machines.items()}
     assert devices.pop("talos-gpu-01") == [
@@ -70,36 +69,36 @@ def test_only_the_gpu_node_has_the_device_the_modules_and_its_own_image(homelab:
     assert len(inputs(homelab, "File")) == 2, "one image for each distinct schematic"
 
 
-def test_an_image_is_a_qcow2_named_after_version_and_schematic(homelab: Rehearsal) -> None:
+def test_image_is_a_qcow2_named_after_version_and_schematic(homelab: Rehearsal) -> None:
     for image in inputs(homelab, "File").values():
         assert image["contentType"] == "import"
         schematic = image["url"].split("/")[4]
         assert image["fileName"] == f"talos-v1.13.9-{schematic[:8]}-nocloud-amd64.qcow2"
 
 
-def test_the_interface_is_declared_whole_with_the_vip_on_the_control_plane_only(homelab: Rehearsal) -> None:
+def test_interface_has_address_and_route_and_vip_only_on_control_plane(homelab: Rehearsal) -> None:
     documents = {name: list(yaml.safe_load_all(text)) for name, text in homelab.configurations().items()}
-    for name, found in documents.items():
-        interface = found[0]["machine"]["network"]["interfaces"][0]
+    for name, configs in documents.items():
+        interface = configs[0]["machine"]["network"]["interfaces"][0]
         assert interface["addresses"] == [f"{homelab.node(name)['address']}/24"]
         assert interface["routes"] == [{"network": "0.0.0.0/0", "gateway": "192.168.1.1"}]
         assert ("vip" in interface) is (name == "talos-controlplane-01")
 
 
-def test_another_run_and_a_refresh_change_nothing(homelab: Rehearsal) -> None:
+def test_preview_with_refresh_is_empty(homelab: Rehearsal) -> None:
     assert homelab.steps("--refresh") == {}
 
 
-def test_a_preview_says_that_the_only_control_plane_reboots(homelab: Rehearsal) -> None:
+def test_preview_warns_that_the_only_control_plane_reboots(homelab: Rehearsal) -> None:
     homelab.node("talos-controlplane-01")["cores"] += 2
     homelab.save()
-    said = homelab.pulumi("preview", "--non-interactive")
+    output = homelab.pulumi("preview", "--non-interactive")
     homelab.node("talos-controlplane-01")["cores"] -= 2
     homelab.save()
-    assert "cores: needs a reboot (talos-controlplane-01); the Kubernetes API is away meanwhile" in said
+    assert "cores: needs a reboot (talos-controlplane-01); the Kubernetes API is away meanwhile" in output
 
 
-def test_a_new_talos_version_replaces_no_vm(homelab: Rehearsal) -> None:
+def test_new_talos_version_replaces_no_vm(homelab: Rehearsal) -> None:
     homelab.topology["versions"]["talos"] = "v1.13.8"
     homelab.save()
     steps = homelab.steps()
@@ -109,7 +108,7 @@ def test_a_new_talos_version_replaces_no_vm(homelab: Rehearsal) -> None:
     assert not [name for name in steps if name.startswith("VmLegacy")]
 
 
-def test_the_vm_of_the_only_control_plane_is_not_replaced(homelab: Rehearsal) -> None:
+def test_vm_of_the_only_control_plane_is_not_replaced(homelab: Rehearsal) -> None:
     homelab.node("talos-controlplane-01")["vmId"] = 501
     homelab.save()
     before = len(homelab.journal("power-off"))
@@ -120,35 +119,35 @@ def test_the_vm_of_the_only_control_plane_is_not_replaced(homelab: Rehearsal) ->
     assert len(homelab.journal("power-off")) == before
 
 
-def test_a_sick_worker_gets_its_memory_first_though_the_engine_has_room_for_one_step(homelab: Rehearsal) -> None:
-    sick, healthy, before = "talos-gpu-01", "talos-worker-01", len(homelab.journal("boot"))
-    for name in (sick, healthy):
+def test_unhealthy_worker_is_resized_first_even_with_parallel_1(homelab: Rehearsal) -> None:
+    unhealthy, healthy, before = "talos-gpu-01", "talos-worker-01", len(homelab.journal("boot"))
+    for name in (unhealthy, healthy):
         homelab.node(name)["memory"] += 1024
     homelab.save()
-    homelab.fault(sick, "clock-skew", seconds=30)
-    with started(homelab, "--parallel", "1") as up:
+    homelab.fault(unhealthy, "clock-skew", seconds=30)
+    with background_up(homelab, "--parallel", "1") as up:
         try:
             eventually(lambda: len(homelab.journal("boot")) > before, what="a first change")
         finally:
-            homelab.clear(sick, "clock-skew")
-        assert up.wait(LONGEST_RUN) == 0, output_of(homelab).read_text()
-    assert [entry["machine"] for entry in homelab.journal("boot")[before:]] == [sick, healthy]
+            homelab.clear(unhealthy, "clock-skew")
+        assert up.wait(LONGEST_RUN) == 0, up_log(homelab).read_text()
+    assert [entry["machine"] for entry in homelab.journal("boot")[before:]] == [unhealthy, healthy]
 
 
-def test_control_planes_and_a_worker_may_join_and_another_change_in_the_same_run(homelab: Rehearsal) -> None:
+def test_nodes_join_while_another_is_resized_in_one_update(homelab: Rehearsal) -> None:
     node: Json = {"name": "talos-worker-02", "role": "worker", "address": "192.168.1.132", "cores": 2, "memory": 4096}
     node["diskEncryption"] = {"nodeID": True, "passphrase": "diskPassphrase"}
     homelab.topology["nodes"] += [*EXTRA_CONTROL_PLANES, node]
     homelab.node("talos-worker-01")["memory"] += 1024
     homelab.save()
     homelab.up()
-    names = {each["name"] for each in homelab.topology["nodes"]}
-    eventually(lambda: {each["machine"] for each in homelab.journal("kubelet-joined")} == names, what="every kubelet")
+    names = {node["name"] for node in homelab.topology["nodes"]}
+    eventually(lambda: {entry["machine"] for entry in homelab.journal("kubelet-joined")} == names, what="every kubelet")
     assert "passphrase: lab-" in homelab.configurations()["talos-worker-02"]
 
 
 @pytest.mark.exhaustive
-def test_a_replaced_vm_gets_its_configuration_again(homelab: Rehearsal) -> None:
+def test_replaced_vm_is_configured_again(homelab: Rehearsal) -> None:
     homelab.node("talos-worker-01")["bios"] = "seabios"
     homelab.save()
     steps = homelab.steps()
@@ -160,9 +159,8 @@ def test_a_replaced_vm_gets_its_configuration_again(homelab: Rehearsal) -> None:
     assert homelab.steps() == {}
 
 
-def test_control_planes_change_one_at_a_time_and_one_whose_vm_is_replaced_leaves_etcd_before(
-    homelab: Rehearsal,
-) -> None:
+def test_control_plane_leaves_etcd_before_its_vm_is_replaced(homelab: Rehearsal) -> None:
+    """The other control planes are resized in the same update, one at a time."""
     name = "talos-controlplane-02"
     homelab.node(name)["vmId"] = 502
     for node in homelab.topology["nodes"]:
@@ -170,35 +168,40 @@ def test_control_planes_change_one_at_a_time_and_one_whose_vm_is_replaced_leaves
     homelab.save()
     since = len(homelab.journal())
     homelab.up()
-    seen = homelab.journal()[since:]
+    entries = homelab.journal()[since:]
     events = [
-        each["event"]
-        for each in seen
-        if name in (each["machine"], each.get("member"))
-        and each["event"] in {"etcd-left", "reset", "deleted", "etcd-voting"}
+        entry["event"]
+        for entry in entries
+        if name in (entry["machine"], entry.get("member"))
+        and entry["event"] in {"etcd-left", "reset", "deleted", "etcd-voting"}
     ]
     assert events == ["reset", "etcd-left", "deleted", "etcd-voting"]
-    booted = [each["machine"] for each in seen if each["event"] == "boot" and "controlplane" in each["machine"]]
-    assert sorted(each for each in booted if each != name) == ["talos-controlplane-01", "talos-controlplane-03"]
+    booted = [entry["machine"] for entry in entries if entry["event"] == "boot" and "controlplane" in entry["machine"]]
+    assert sorted(machine for machine in booted if machine != name) == [
+        "talos-controlplane-01",
+        "talos-controlplane-03",
+    ]
     assert homelab.journal("violation") == []
 
 
-def test_a_control_plane_and_a_worker_leave_with_their_vms_and_that_is_said(homelab: Rehearsal) -> None:
-    leaving = {"talos-controlplane-03", "talos-worker-02"}
-    for name in leaving:
+def test_retired_nodes_are_announced_and_their_vms_deleted(homelab: Rehearsal) -> None:
+    retiring = {"talos-controlplane-03", "talos-worker-02"}
+    for name in retiring:
         homelab.node(name)["retire"] = True
     homelab.save()
-    said = homelab.up()
-    assert "talos-worker-02 (192.168.1.132) leaves, after everything else is done: its pods are moved away" in said
-    assert "its Node is deleted, and its VM is deleted" in said
-    assert leaving.isdisjoint(inputs(homelab, "VmLegacy"))
+    output = homelab.up()
+    assert "talos-worker-02 (192.168.1.132) leaves, after everything else is done: its pods are moved away" in output
+    assert "its Node is deleted, and its VM is deleted" in output
+    assert retiring.isdisjoint(inputs(homelab, "VmLegacy"))
     assert homelab.steps() == {} and homelab.journal("violation") == []
 
 
-def test_destroy_is_refused_before_anything_is_deleted_and_the_command_for_it_ends_clean(homelab: Rehearsal) -> None:
-    before, machines = [each["urn"] for each in homelab.state()], len(homelab.journal("power-off"))
+def test_pulumi_destroy_is_blocked_and_destroy_command_succeeds(homelab: Rehearsal) -> None:
+    before, power_offs = [resource["urn"] for resource in homelab.state()], len(homelab.journal("power-off"))
     output = homelab.pulumi("destroy", "--yes", "--skip-preview", "--non-interactive", fails=True)
     assert "protect" in output
-    assert [each["urn"] for each in homelab.state()] == before and len(homelab.journal("power-off")) == machines
-    homelab.command(sys.executable, "-m", "talos_stacks.cli", "destroy", "--stack", "homelab", "--yes")
+    assert [resource["urn"] for resource in homelab.state()] == before and len(
+        homelab.journal("power-off")
+    ) == power_offs
+    homelab.cli("destroy", "--yes")
     assert homelab.state() == []

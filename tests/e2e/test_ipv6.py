@@ -1,14 +1,13 @@
-"""Clusters whose machines are reached over IPv6: etcd, the Kubernetes API, its VIP and this program use it."""
+"""Clusters in which etcd, the Kubernetes API, its VIP and this program all use IPv6."""
 
-import json
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.kubernetes_api import node_addresses
+from tests.e2e.support.with_addresses import Rehearsal
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
@@ -21,7 +20,7 @@ NETWORK: dict[str, Any] = {
     "interface": "eth0",
     "nameservers": ["fd00:6::1"],
 }
-BOTH: dict[str, Any] = {
+DUAL_STACK: dict[str, Any] = {
     **NETWORK,
     "nodes": ["fd00:6::/64", "10.6.0.0/24"],
     "vip": [VIP, "10.6.0.5"],
@@ -30,63 +29,57 @@ BOTH: dict[str, Any] = {
 }
 
 
-def rehearsal(folder: Path, network: dict[str, Any], addresses: dict[str, Any]) -> Rehearsal:
-    """The lab stack with other addresses, and with the nodes alone that have one."""
-    found = Rehearsal(folder)
-    found.topology["network"] = network
-    found.topology["imageFactory"] = "https://factory.example.net"
-    found.topology["nodes"] = [
-        {**node, "address": addresses[node["name"]]} for node in found.topology["nodes"] if node["name"] in addresses
+def with_addresses(folder: Path, network: dict[str, Any], addresses: dict[str, Any]) -> Rehearsal:
+    """Return the stack ``lab`` with another network, and only the nodes in ``addresses``."""
+    rehearsal = Rehearsal(folder)
+    rehearsal.topology["network"] = network
+    rehearsal.topology["imageFactory"] = "https://factory.example.net"
+    rehearsal.topology["nodes"] = [
+        {**node, "address": addresses[node["name"]]}
+        for node in rehearsal.topology["nodes"]
+        if node["name"] in addresses
     ]
-    found.save()
-    return found
-
-
-def known(living: Rehearsal) -> dict[str, list[str]]:
-    """The addresses of each Node, at all of which its machine answers."""
-    kubeconfig = living.project / "kubeconfig"
-    kubeconfig.write_text(living.outputs(secrets=True)["kubeconfig"])
-    found: dict[str, list[str]] = json.loads(
-        living.command(sys.executable, "-m", "tests.e2e.support.addresses", str(kubeconfig))
-    )
-    return found
+    rehearsal.save()
+    return rehearsal
 
 
 @pytest.fixture(scope="module")
-def living(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    """Three control planes and a worker with IPv6 alone."""
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
+    """Three control planes and a worker that have only IPv6 addresses."""
     names = (*(f"lab-controlplane-0{number}" for number in (1, 2, 3)), "lab-worker-01")
     addresses = {name: f"fd00:6::{number}" for number, name in enumerate(names, 11)}
-    alone = rehearsal(tmp_path_factory.mktemp("cluster"), NETWORK, addresses)
-    with alone.living():
-        yield alone
+    rehearsal = with_addresses(tmp_path_factory.mktemp("cluster"), NETWORK, addresses)
+    with rehearsal.living():
+        yield rehearsal
 
 
-def test_it_comes_up_and_then_nothing_is_to_do(living: Rehearsal) -> None:
-    assert living.steps() == {} and living.journal("violation") == []
-    assert {each["ip"] for each in living.journal("vip-taken")} == {VIP}
+def test_cluster_comes_up_and_converges(cluster: Rehearsal) -> None:
+    assert cluster.steps() == {} and cluster.journal("violation") == []
+    assert {entry["ip"] for entry in cluster.journal("vip-taken")} == {VIP}
 
 
-def test_operators_and_kubernetes_know_the_machines_by_ipv6(living: Rehearsal) -> None:
-    own = {node["name"]: [node["address"]] for node in living.topology["nodes"]}
-    outputs = living.outputs(secrets=True)
+def test_credentials_and_nodes_have_ipv6_addresses(cluster: Rehearsal) -> None:
+    expected = {node["name"]: [node["address"]] for node in cluster.topology["nodes"]}
+    outputs = cluster.outputs(secrets=True)
     assert f"server: https://[{VIP}]:6443" in outputs["kubeconfig"]
-    assert all(address in outputs["talosconfig"] for addresses in own.values() for address in addresses)
-    assert known(living) == own
+    assert all(address in outputs["talosconfig"] for addresses in expected.values() for address in addresses)
+    assert cluster.call(node_addresses, outputs["kubeconfig"]) == expected
 
 
-def test_another_talos_reaches_every_machine(living: Rehearsal) -> None:
-    living.topology["versions"]["talos"] = "v1.13.10"
-    living.save()
-    living.up()
-    assert [each["version"] for each in living.journal("installed")].count("v1.13.10") == len(living.topology["nodes"])
-    assert living.steps() == {} and living.journal("violation") == []
+def test_talos_upgrade_reaches_every_node(cluster: Rehearsal) -> None:
+    cluster.topology["versions"]["talos"] = "v1.13.10"
+    cluster.save()
+    cluster.up()
+    assert [entry["version"] for entry in cluster.journal("installed")].count("v1.13.10") == len(
+        cluster.topology["nodes"]
+    )
+    assert cluster.steps() == {} and cluster.journal("violation") == []
 
 
-def test_the_real_kube_apiserver_takes_ipv6_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_real_api_server_accepts_ipv6_as_primary_family(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_KUBERNETES", "real")
-    own = {"lab-controlplane-01": ["fd00:6::11", "10.6.0.11"], "lab-worker-01": ["fd00:6::21", "10.6.0.21"]}
-    with rehearsal(tmp_path, BOTH, own).living() as living:
-        wanted = {name: sorted(addresses) for name, addresses in own.items()}
-        eventually(lambda: known(living) == wanted, within=60, what="both Nodes with both addresses")
-        assert living.steps() == {} and living.journal("violation") == []
+    addresses = {"lab-controlplane-01": ["fd00:6::11", "10.6.0.11"], "lab-worker-01": ["fd00:6::21", "10.6.0.21"]}
+    with with_addresses(tmp_path, DUAL_STACK, addresses).living() as cluster:
+        expected, kubeconfig = {name: sorted(pair) for name, pair in addresses.items()}, cluster.kubeconfig()
+        eventually(lambda: cluster.call(node_addresses, kubeconfig) == expected, within=60, what="dual-stack Nodes")
+        assert cluster.steps() == {} and cluster.journal("violation") == []

@@ -1,6 +1,5 @@
-"""The openstack stack on a simulated cloud, under its own addresses and those of IPv6 beside them."""
+"""The example stack ``openstack`` on a simulated cloud, with IPv6 addresses added."""
 
-import sys
 from collections.abc import Iterator
 
 import pytest
@@ -13,10 +12,10 @@ pytestmark = pytest.mark.stack
 @pytest.fixture(scope="module")
 def openstack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("openstack"), "openstack")
-    rehearsal.topology["nodes"].pop()  # one worker does
+    rehearsal.topology["nodes"].pop()  # One worker is enough.
     network = rehearsal.topology["network"]
-    for key, second in (("nodes", "fd00:20::/64"), ("gateway", "fd00:20::1"), ("vip", "fd00:20::5")):
-        network[key] = [network[key], second]
+    for key, ipv6 in (("nodes", "fd00:20::/64"), ("gateway", "fd00:20::1"), ("vip", "fd00:20::5")):
+        network[key] = [network[key], ipv6]
     for number, node in enumerate(rehearsal.topology["nodes"], 11):
         node["address"] = [node["address"], f"fd00:20::{number}"]
     rehearsal.save()
@@ -24,12 +23,12 @@ def openstack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
         yield rehearsal
 
 
-def test_another_run_changes_nothing(openstack: Rehearsal) -> None:
+def test_second_preview_is_empty(openstack: Rehearsal) -> None:
     assert openstack.steps() == {}
 
 
 @pytest.mark.exhaustive
-def test_another_talos_and_another_patch_touch_no_server(openstack: Rehearsal) -> None:
+def test_new_talos_version_and_patch_change_no_server(openstack: Rehearsal) -> None:
     openstack.topology["versions"]["talos"] = "v1.13.8"
     openstack.save()
     openstack.patch("all/70-maps.yaml", 'machine: { sysctls: { vm.max_map_count: "262144" } }\n')
@@ -42,23 +41,27 @@ def test_another_talos_and_another_patch_touch_no_server(openstack: Rehearsal) -
 
 
 @pytest.mark.exhaustive
-def test_a_control_plane_whose_server_is_replaced_leaves_etcd_before(openstack: Rehearsal) -> None:
+def test_control_plane_leaves_etcd_before_its_server_is_replaced(openstack: Rehearsal) -> None:
     name = "openstack-controlplane-02"
     openstack.node(name)["availabilityZone"] = "az2"
     openstack.save()
     since = len(openstack.journal())
     openstack.up()
-    seen = [each for each in openstack.journal()[since:] if name in (each["machine"], each.get("member"))]
-    ends = {"etcd-left", "reset", "deleted", "etcd-voting"}
-    assert [each["event"] for each in seen if each["event"] in ends] == ["reset", "etcd-left", "deleted", "etcd-voting"]
+    entries = [entry for entry in openstack.journal()[since:] if name in (entry["machine"], entry.get("member"))]
+    relevant = {"etcd-left", "reset", "deleted", "etcd-voting"}
+    assert [entry["event"] for entry in entries if entry["event"] in relevant] == [
+        "reset",
+        "etcd-left",
+        "deleted",
+        "etcd-voting",
+    ]
     assert openstack.journal("violation") == []
 
 
 @pytest.mark.exhaustive
-def test_a_dead_control_plane_is_replaced_by_one_command(openstack: Rehearsal) -> None:
+def test_replace_command_replaces_dead_control_plane(openstack: Rehearsal) -> None:
     name, since = "openstack-controlplane-03", len(openstack.journal())
     openstack.power(name, "off")
-    where = ("--project", str(openstack.project), "--stack", openstack.stack)
-    openstack.command(sys.executable, "-m", "talos_stacks.cli", "replace", name, "--yes", *where)
-    assert [each["machine"] for each in openstack.journal()[since:] if each["event"] == "etcd-voting"] == [name]
+    openstack.cli("replace", name, "--yes")
+    assert openstack.machines_with("etcd-voting", since) == [name]
     assert openstack.steps() == {} and openstack.journal("violation") == []

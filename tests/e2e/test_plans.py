@@ -1,4 +1,4 @@
-"""`pipelines/run plan` and `apply`, and `replace`, on a stack with imported secrets and on an aged state.
+"""`pipelines/run plan` and `apply`, and `replace`, on a stack with imported secrets and expired client certificates.
 
 The program runs in an environment that has its dependencies but not the checkout, as `pulumi install` creates it.
 """
@@ -15,7 +15,7 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.identity import end_of
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from tests.e2e.support.aging import client_of, exchange, exported
+from tests.e2e.support.certificates import export_state, replace_client_certificates, talos_client_pair
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.pulumi_cli.environments import without_the_checkout
 
@@ -50,23 +50,23 @@ def lab(tmp_path_factory):
 
 
 def pipeline(lab, command):
-    ended = lab.ended(str(lab.project / "pipelines/run"), command, "lab")
-    assert ended.returncode == 0, ended.stdout + ended.stderr
-    return ended.stdout + ended.stderr
+    result = lab.ended(str(lab.project / "pipelines/run"), command, "lab")
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout + result.stderr
 
 
 def label_worker(lab, value):
     lab.patch("worker/90-label.yaml", f"machine:\n  nodeLabels:\n    example.net/planned: {value}\n")
 
 
-def age(lab):
+def expire_certificates(lab):
     issued = datetime.now(UTC) - timedelta(days=366)
     administrator = client_certificate(BUNDLE.k8s, "system:masters", "admin", now=issued)
-    exchange(lab, client_certificate(BUNDLE.os, now=issued), administrator)
+    replace_client_certificates(lab, client_certificate(BUNDLE.os, now=issued), administrator)
 
 
 def is_renewed(lab):
-    return end_of(client_of(exported(lab)).crt) > datetime.now(UTC) + timedelta(days=364)
+    return end_of(talos_client_pair(export_state(lab)).crt) > datetime.now(UTC) + timedelta(days=364)
 
 
 def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
@@ -82,19 +82,19 @@ def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):
     assert "kubelet:v1.36.3" in configuration
 
 
-def test_apply_renews_an_aged_state_and_changes_only_the_planned_node(lab):
-    age(lab)
+def test_apply_renews_expired_certificates_and_changes_only_the_planned_node(lab):
+    expire_certificates(lab)
     label_worker(lab, "second")
-    state, configured = exported(lab), len(lab.journal("configuration"))
+    state, configured = export_state(lab), len(lab.journal("configuration"))
     assert "renews a client certificate" in pipeline(lab, "plan")
-    assert exported(lab) == state
+    assert export_state(lab) == state
     pipeline(lab, "apply")
     assert [entry["machine"] for entry in lab.journal("configuration")[configured:]] == [WORKER]
     assert is_renewed(lab)
 
 
-def test_replace_renews_an_aged_state_first(lab):
-    age(lab)
+def test_replace_renews_expired_certificates_first(lab):
+    expire_certificates(lab)
     configured = len(lab.journal("configuration"))
     lab.command(sys.executable, "-m", "talos_stacks.cli", "replace", WORKER, "--yes", "--project", str(lab.project))
     assert [entry["machine"] for entry in lab.journal("configuration")[configured:]] == [WORKER]

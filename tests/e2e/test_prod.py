@@ -1,4 +1,4 @@
-"""The prod stack: thirteen machines on bare metal over three routed sites, under their own addresses."""
+"""The example stack ``prod``: thirteen bare-metal machines in three routed zones."""
 
 import base64
 import sys
@@ -8,14 +8,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.simulator import control
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
 ENDPOINT = "k8s.prod.example.internal"
-ASK = """\
+READYZ_SCRIPT = """\
 import ssl, sys, urllib.error, urllib.request
 context = ssl.create_default_context(cafile=f"{sys.argv[1]}/ca.crt")
 context.load_cert_chain(f"{sys.argv[1]}/client.crt", f"{sys.argv[1]}/client.key")
@@ -36,7 +35,7 @@ def prod(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 @pytest.fixture(scope="module")
 def identity(prod: Rehearsal, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with what the stack's kubeconfig has: the cluster's authority and the administrator's identity."""
+    """A folder with the CA certificate and the client identity from the stack's kubeconfig."""
     folder = tmp_path_factory.mktemp("identity")
     kubeconfig = yaml.safe_load(prod.outputs(secrets=True)["kubeconfig"])
     assert kubeconfig["clusters"][0]["cluster"]["server"] == f"https://{ENDPOINT}:6443"
@@ -47,48 +46,48 @@ def identity(prod: Rehearsal, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def ready(prod: Rehearsal, identity: Path, *hosts: str) -> list[str]:
-    """What the API says at each host; the certificate must have the host's name."""
-    return prod.command(sys.executable, "-c", ASK, str(identity), *hosts).split()
+def readyz(prod: Rehearsal, identity: Path, *hosts: str) -> list[str]:
+    """Return the response to /readyz from each host. The server certificate must be valid for that host."""
+    return prod.command(sys.executable, "-c", READYZ_SCRIPT, str(identity), *hosts).split()
 
 
-def test_all_thirteen_machines_join_and_no_invariant_is_violated(prod: Rehearsal) -> None:
+def test_all_thirteen_nodes_join_without_a_violation(prod: Rehearsal) -> None:
     names = {node["name"] for node in prod.topology["nodes"]}
     assert len(names) == 13
     assert {entry["machine"] for entry in prod.journal("configuration")} == names
     assert [entry["machine"] for entry in prod.journal("etcd-bootstrap")] == ["cp-01"]
-    eventually(lambda: {e["machine"] for e in prod.journal("kubelet-joined")} == names, what="every kubelet to join")
+    eventually(lambda: {*prod.machines_with("kubelet-joined")} == names, what="the join of every kubelet")
     for event in ("violation", "address-lost", "install-failed", "defect"):
         assert prod.journal(event) == []
 
 
-def test_workers_reach_the_api_by_the_name_that_leads_to_the_load_balancers(prod: Rehearsal, identity: Path) -> None:
+def test_workers_reach_the_api_through_the_load_balancer_name(prod: Rehearsal, identity: Path) -> None:
     joined = {entry["machine"]: entry["via"] for entry in prod.journal("kubelet-joined")}
     assert {via for name, via in joined.items() if name.startswith("worker")} == {f"{ENDPOINT}:6443"}
     hosts = (ENDPOINT, *prod.topology["apiServer"]["loadBalancers"])
-    eventually(lambda: ready(prod, identity, *hosts) == ["ok", "ok", "ok"], what="the API at each of them")
+    eventually(lambda: readyz(prod, identity, *hosts) == ["ok", "ok", "ok"], what="a ready API at every host")
 
 
-def test_another_run_changes_nothing(prod: Rehearsal) -> None:
+def test_second_preview_is_empty(prod: Rehearsal) -> None:
     assert prod.steps() == {}
 
 
-@pytest.mark.parametrize("zone", ["dc1", "dc2", "dc3"])
-def test_the_loss_of_any_site_leaves_the_api_and_its_return_heals_it(
-    prod: Rehearsal, identity: Path, zone: str
-) -> None:
+@pytest.mark.parametrize(
+    "zone", ["dc1", *(pytest.param(zone, marks=pytest.mark.exhaustive) for zone in ("dc2", "dc3"))]
+)
+def test_api_survives_loss_of_a_zone_and_the_zone_recovers(prod: Rehearsal, identity: Path, zone: str) -> None:
     lost = [node["name"] for node in prod.topology["nodes"] if node["zone"] == zone]
     for name in lost:
         prod.power(name, "off")
-    eventually(lambda: ready(prod, identity, ENDPOINT) == ["ok"], what=f"the API without {zone}")
+    eventually(lambda: readyz(prod, identity, ENDPOINT) == ["ok"], what=f"the API without {zone}")
     for name in lost:
         prod.power(name, "on")
 
-    def healed() -> bool:
-        machines = control.machines(at=prod.run.socket)
+    def has_recovered() -> bool:
+        machines = prod.machines().values()
         return all(machine["stage"] == "running" for machine in machines) and all(
             (machine["etcd"] or {}).get("healthy") for machine in machines if machine["role"] == "controlplane"
         )
 
-    eventually(healed, what=f"every machine of {zone} to be back")
+    eventually(has_recovered, what=f"the return of every machine in {zone}")
     assert prod.journal("violation") == []

@@ -1,4 +1,4 @@
-"""A cluster over three hosts of Proxmox VE, which share datastores and have different devices."""
+"""A cluster across three Proxmox VE hosts that share datastores and have different devices."""
 
 from pathlib import Path
 
@@ -19,48 +19,48 @@ SITE = {
 CONTROL_PLANE, WORKER, GPU = "small-controlplane", "small-worker", "small-gpu"
 
 
-def over_three_hosts() -> Json:
-    """Return the small cluster with a machine on each host, two schematics, secure boot and TPMs."""
-    found: Json = small("proxmox")
-    found["versions"]["talos"] = "v1.14.1"
-    found["images"] = {
+def three_host_topology() -> Json:
+    """Return the small cluster with one VM on each host, two schematics, Secure Boot and TPMs."""
+    topology: Json = small("proxmox")
+    topology["versions"]["talos"] = "v1.14.1"
+    topology["images"] = {
         "default": {"secureBoot": True},
         "gpu": {"secureBoot": True, "extensions": ["siderolabs/nvidia-open-gpu-kernel-modules-production"]},
     }
-    found["platform"] |= {"host": "pve1", "datastore": "ceph", "imageDatastore": "nfs", "pciMappings": ["gpu0"]}
-    found["platform"]["sharedDatastores"] = ["nfs", "ceph"]
-    worker = found["nodes"][1]
+    topology["platform"] |= {"host": "pve1", "datastore": "ceph", "imageDatastore": "nfs", "pciMappings": ["gpu0"]}
+    topology["platform"]["sharedDatastores"] = ["nfs", "ceph"]
+    worker = topology["nodes"][1]
     worker["host"] = "pve2"
     gpu = {"name": GPU, "address": "10.30.0.131", "host": "pve3", "image": "gpu", "pci": [{"mapping": "gpu0"}]}
-    found["nodes"].append(worker | gpu)
-    for node in found["nodes"]:
+    topology["nodes"].append(worker | gpu)
+    for node in topology["nodes"]:
         node |= {"tpm": True, "diskEncryption": {"tpm": True}}
-    return found
+    return topology
 
 
-def test_machines_live_on_three_hosts_and_stay_where_they_were_moved(
+def test_vms_spread_over_hosts_and_stay_where_they_were_migrated(
     rehearsal: Rehearsal, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "site.yaml").write_text(yaml.safe_dump(SITE))
     monkeypatch.setenv("LAB_PROXMOX_SITE", str(tmp_path / "site.yaml"))
-    rehearsal.topology = over_three_hosts()
+    rehearsal.topology = three_host_topology()
     rehearsal.save()
     store = Store(rehearsal.run.folder / "proxmox.json")
     with rehearsal.living():
-        there = store.read()
-        assert {vm["name"]: vm["node"] for vm in there["vms"].values()} == {
+        proxmox = store.read()
+        assert {vm["name"]: vm["node"] for vm in proxmox["vms"].values()} == {
             CONTROL_PLANE: "pve1",
             WORKER: "pve2",
             GPU: "pve3",
         }
-        assert len(there["files"]) == 2, "each image is downloaded once, for all hosts"
-        with store.change() as known:  # as high availability does when a host goes down
-            known["vms"]["121"]["node"] = "pve3"
+        assert len(proxmox["files"]) == 2, "each image must be downloaded once for all hosts"
+        with store.change() as proxmox:  # Migrate a VM, as Proxmox HA does when a host goes down.
+            proxmox["vms"]["121"]["node"] = "pve3"
         rehearsal.node(WORKER)["memory"] += 1024
         rehearsal.save()
-        before = len(rehearsal.journal())
-        said = rehearsal.up("--refresh")
-        assert f"the VM of {WORKER} is on pve3, and not on pve2 as the stack file says: it stays there" in said
-        assert {each["machine"] for each in rehearsal.journal()[before:] if each["event"] == "boot"} == {WORKER}
+        since = len(rehearsal.journal())
+        output = rehearsal.up("--refresh")
+        assert f"the VM of {WORKER} is on pve3, and not on pve2 as the stack file says: it stays there" in output
+        assert set(rehearsal.machines_with("boot", since)) == {WORKER}
         assert store.read()["vms"]["121"]["node"] == "pve3"
         assert rehearsal.steps() == {} and rehearsal.journal("violation") == []

@@ -1,73 +1,82 @@
-"""No step costs etcd its majority, however often it is tried, and whatever a person did to the members before."""
+"""No update breaks etcd quorum, however often it is retried and whatever was done to the members manually.
+
+The tests run in order on one cluster.
+"""
 
 import re
+from collections.abc import Iterator
 
 import pytest
 
 from talos_stacks.simulator.machine.invariants import QUORUM
-from tests.e2e.support.members import remove_member, reset
 from tests.e2e.support.rehearsal import Json, Rehearsal
+from tests.e2e.support.talos_api import remove_etcd_member, wipe_ephemeral
 
 pytestmark = pytest.mark.stack
 
-PATIENT = 120
-"""Seconds that a run may wait for a machine; where it has to give up they are few."""
+SHORT_TIMEOUT, LONG_TIMEOUT = 8, 120
+"""``rollout.timeout`` for updates that must time out, and for those that must not."""
 NAMES = ["lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03"]
 
 
+def remove_third_member(cluster: Rehearsal) -> None:
+    cluster.call(remove_etcd_member, cluster.talosconfig(), cluster.node(NAMES[0])["address"], NAMES[2])
+
+
 @pytest.fixture(scope="module")
-def living(cluster: Rehearsal) -> Rehearsal:
-    """Three control planes, the third of which was removed from etcd and stays in the stack file."""
-    cluster.topology["rollout"] = {"applyMode": "reboot", "timeout": 8}
-    cluster.save()
-    remove_member(cluster, NAMES[2], asked=cluster.node(NAMES[0])["address"])
-    return cluster
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
+    """A worker and three control planes. The third was removed from etcd but is still in the stack file."""
+    rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
+    rehearsal.topology["nodes"].pop()
+    rehearsal.save()
+    with rehearsal.living():
+        rehearsal.topology["rollout"] = {"applyMode": "reboot", "timeout": SHORT_TIMEOUT}
+        rehearsal.save()
+        remove_third_member(rehearsal)
+        yield rehearsal
 
 
-def change(rehearsal: Rehearsal, number: int, *, fails: bool = False) -> tuple[str, list[Json]]:
-    """Bring up a sysctl of every node; return what was printed and which machines got a configuration."""
+def roll_out_sysctl(rehearsal: Rehearsal, number: int, *, fails: bool = False) -> tuple[str, list[Json]]:
+    """Set a sysctl on every node. Return the update's output, and the journal entries of applied configs."""
     before = len(rehearsal.journal())
     rehearsal.patch("all/90-change.yaml", f"machine:\n  sysctls:\n    vm.max_map_count: '{number}'\n")
     output = rehearsal.up(fails=fails)
     return output, [entry for entry in rehearsal.journal()[before:] if entry["event"] == "configuration"]
 
 
-def test_a_reboot_of_one_of_two_voters_is_refused_every_time_with_the_arithmetic(living: Rehearsal) -> None:
+def test_reboot_of_one_of_two_voters_is_always_rejected(cluster: Rehearsal) -> None:
     for _ in range(2):
-        output, seen = change(living, 262144, fails=True)
-        assert {entry["machine"] for entry in seen} <= {NAMES[2]}, "only the one without a vote may change"
-    told = re.search(r"etcd has 2 voters \((\S+), (\S+)\), 2 up, a majority of 2 is 2, and without (\S+) 1", output)
-    assert told and {told[1], told[2]} == set(NAMES[:2]) and told[3] in NAMES[:2], output
+        output, applied = roll_out_sysctl(cluster, 262144, fails=True)
+        assert {entry["machine"] for entry in applied} <= {NAMES[2]}, "only the non-voting node may change"
+    quorum = re.search(r"etcd has 2 voters \((\S+), (\S+)\), 2 up, a majority of 2 is 2, and without (\S+) 1", output)
+    assert quorum and {quorum[1], quorum[2]} == set(NAMES[:2]) and quorum[3] in NAMES[:2], output
     assert f"do not vote: {NAMES[2]}" in output and f"get {NAMES[2]} to vote first" in output
-    assert "remove-member" not in output and living.journal("violation") == []
+    assert "remove-member" not in output and cluster.journal("violation") == []
 
 
-def test_after_what_the_refusal_says_it_joins_again_and_the_change_goes_on(living: Rehearsal) -> None:
-    reset(living, NAMES[2])
-    living.topology["rollout"] = {"applyMode": "reboot", "timeout": PATIENT}
-    living.save()
-    _, seen = change(living, 262144)
-    assert {entry["machine"] for entry in seen} >= set(NAMES[:2])
-    assert living.journal("violation") == []
-    living.topology["rollout"] = {"applyMode": "reboot", "timeout": 8}
-    living.save()
-    remove_member(living, NAMES[2], asked=living.node(NAMES[0])["address"])
+def test_wiped_member_rejoins_and_the_change_continues(cluster: Rehearsal) -> None:
+    cluster.call(wipe_ephemeral, cluster.talosconfig(), cluster.node(NAMES[2])["address"])
+    cluster.topology["rollout"] = {"applyMode": "reboot", "timeout": LONG_TIMEOUT}
+    cluster.save()
+    _, applied = roll_out_sysctl(cluster, 262144)
+    assert {entry["machine"] for entry in applied} >= set(NAMES[:2])
+    assert cluster.journal("violation") == []
 
 
-def test_two_that_are_left_in_the_file_keep_each_other_up_until_the_stack_accepts_it(living: Rehearsal) -> None:
-    taken = living.topology["nodes"].pop(2)
-    living.topology["rollout"]["timeout"] = PATIENT
-    living.save()
-    living.forget(taken["name"])
-    output, seen = change(living, 262145, fails=True)
-    assert seen == [] and living.journal("violation") == []
+def test_two_control_planes_reboot_only_with_accept_quorum_loss(cluster: Rehearsal) -> None:
+    remove_third_member(cluster)
+    removed = cluster.topology["nodes"].pop(2)
+    cluster.save()
+    cluster.forget(removed["name"])
+    output, applied = roll_out_sysctl(cluster, 262145, fails=True)
+    assert applied == [] and cluster.journal("violation") == []
     assert "add a third control plane first" in output and "rollout.acceptQuorumLoss: true" in output
     assert re.search(r"etcd has 2 voters .*, 2 up, a majority of 2 is 2, and without \S+ 1 would be left", output)
     waited = re.search(r"waited (\d+) s", output)
-    assert waited and int(waited[1]) < PATIENT, "waiting would not change it"
-    living.topology["rollout"]["acceptQuorumLoss"] = True
-    living.save()
-    assert "etcd and Kubernetes's API stop while one of them is down" in living.pulumi("preview")
-    _, seen = change(living, 262145)
-    assert {entry["machine"] for entry in seen} >= set(NAMES[:2])
-    assert {entry["invariant"] for entry in living.journal("violation")} == {QUORUM}, "the accepted one"
+    assert waited and int(waited[1]) < LONG_TIMEOUT, "the update must fail at once, because waiting cannot help"
+    cluster.topology["rollout"]["acceptQuorumLoss"] = True
+    cluster.save()
+    assert "etcd and Kubernetes's API stop while one of them is down" in cluster.pulumi("preview")
+    _, applied = roll_out_sysctl(cluster, 262145)
+    assert {entry["machine"] for entry in applied} >= set(NAMES[:2])
+    assert {entry["invariant"] for entry in cluster.journal("violation")} == {QUORUM}, "only the accepted violation"

@@ -1,4 +1,4 @@
-"""A cluster of one machine, with machine secrets that were there before."""
+"""A single-node cluster with imported machine secrets. The tests run in order on one cluster."""
 
 import base64
 import json
@@ -15,7 +15,7 @@ from talos_stacks.machinery import Bundle, generate_secrets
 from talos_stacks.machinery.identity import end_of
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import client_certificate
-from tests.e2e.support.aging import client_of, exchange, exported, has
+from tests.e2e.support.certificates import contains_pair, export_state, replace_client_certificates, talos_client_pair
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.machinery.test_secrets import secrets_yaml
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.stack
 
 NODE = "lab-controlplane-01"
 READ_ONLY = {"Version", "List", "Get", "ServiceList", "EtcdStatus", "EtcdMemberList"}
-"""Calls that change nothing."""
+"""Talos API methods that change nothing."""
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +43,7 @@ def single(tmp_path_factory: pytest.TempPathFactory, bundle: Bundle) -> Iterator
 
 
 def as_openssl_writes(secrets: dict[str, Any]) -> dict[str, Any]:
-    """The same secrets in forms that Talos does not read: a key of PKCS#8, words before a certificate."""
+    """Convert secrets to forms that Talos cannot read: a PKCS#8 key, and text before a certificate."""
     pair = secrets["certs"]["k8s"]
     key = read_key(base64.b64decode(pair["key"]).decode())
     pair["key"] = base64.b64encode(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())).decode()
@@ -51,40 +51,36 @@ def as_openssl_writes(secrets: dict[str, Any]) -> dict[str, Any]:
     return secrets
 
 
-def documents(rehearsal: Rehearsal) -> list[dict[str, object]]:
-    return list(yaml.safe_load_all(rehearsal.configurations()[NODE]))
-
-
-def test_the_machine_has_the_imported_secrets(single: Rehearsal, bundle: Bundle) -> None:
+def test_node_has_the_imported_secrets(single: Rehearsal, bundle: Bundle) -> None:
     text = single.configurations()[NODE]
     assert bundle.cluster_id in text and bundle.trustd_token in text
     assert base64.b64encode(bundle.os.key.encode()).decode() in text
-    assert base64.b64encode(bundle.k8s.key.encode()).decode() in text, "it was converted"
+    assert base64.b64encode(bundle.k8s.key.encode()).decode() in text, "the PKCS#8 key must be converted"
     assert base64.b64encode(bundle.k8s.crt.encode()).decode() in text
 
 
-def test_secrets_that_cannot_serve_are_refused_at_preview(single: Rehearsal, bundle: Bundle) -> None:
-    given = secrets_yaml(bundle) | {"trustdinfo": {}}
-    given["certs"]["etcd"]["key"] = given["certs"]["k8s"]["key"]
-    (single.project / "wrong.yaml").write_text(yaml.safe_dump(given))
+def test_preview_rejects_invalid_secrets(single: Rehearsal, bundle: Bundle) -> None:
+    secrets = secrets_yaml(bundle) | {"trustdinfo": {}}
+    secrets["certs"]["etcd"]["key"] = secrets["certs"]["k8s"]["key"]
+    (single.project / "wrong.yaml").write_text(yaml.safe_dump(secrets))
     single.topology["secrets"] = {"importFrom": "wrong.yaml"}
     single.save()
-    said = single.pulumi("preview", "--non-interactive", fails=True)
+    output = single.pulumi("preview", "--non-interactive", fails=True)
     single.topology["secrets"] = {"importFrom": "secrets.yaml"}
     single.save()
-    assert "2 faults; nothing was changed" in said
-    assert "secrets.importFrom: wrong.yaml trustdinfo.token is missing" in said
-    assert "certs.etcd.crt of O=etcd belongs to another key than the one beside it" in said
+    assert "2 faults; nothing was changed" in output
+    assert "secrets.importFrom: wrong.yaml trustdinfo.token is missing" in output
+    assert "certs.etcd.crt of O=etcd belongs to another key than the one beside it" in output
 
 
-def test_its_only_machine_runs_ordinary_pods(single: Rehearsal) -> None:
-    machine, cluster = documents(single)[0]["machine"], documents(single)[0]["cluster"]
-    assert isinstance(machine, dict) and isinstance(cluster, dict)
+def test_only_node_allows_ordinary_pods(single: Rehearsal) -> None:
+    config = next(yaml.safe_load_all(single.configurations()[NODE]))
+    machine, cluster = config["machine"], config["cluster"]
     assert cluster["allowSchedulingOnControlPlanes"] is True
     assert "node.kubernetes.io/exclude-from-external-load-balancers" not in machine.get("nodeLabels", {})
 
 
-def test_the_import_is_done_once_and_may_then_be_left_out(single: Rehearsal) -> None:
+def test_import_source_is_not_needed_after_the_first_update(single: Rehearsal) -> None:
     (single.project / "secrets.yaml").unlink()
     assert single.steps() == {}
     single.topology["secrets"] = {"generate": True}
@@ -93,7 +89,7 @@ def test_the_import_is_done_once_and_may_then_be_left_out(single: Rehearsal) -> 
 
 
 @pytest.mark.parametrize("path", ["other/secrets.yaml", "secrets.yaml"])
-def test_secrets_on_record_win_over_any_other_file(single: Rehearsal, path: str) -> None:
+def test_secrets_in_the_state_win_over_any_file(single: Rehearsal, path: str) -> None:
     file = single.project / path
     file.parent.mkdir(exist_ok=True)
     file.write_text(yaml.safe_dump(secrets_yaml(generate_secrets("v1.13"))))
@@ -104,30 +100,29 @@ def test_secrets_on_record_win_over_any_other_file(single: Rehearsal, path: str)
     single.save()
 
 
-def test_a_single_control_plane_may_reboot_for_a_change(single: Rehearsal) -> None:
+def test_single_control_plane_may_reboot_for_a_change(single: Rehearsal) -> None:
     single.patch("all/90-change.yaml", "machine:\n  env:\n    CHANGE: '1'\n")
     single.up()
     assert [entry["machine"] for entry in single.journal("reboot")][-1] == NODE
     assert single.journal("violation") == []
 
 
-def test_a_client_certificate_that_has_ended_is_made_anew_and_no_machine_is_touched(
-    single: Rehearsal, bundle: Bundle
-) -> None:
-    made = datetime.now(UTC) - timedelta(days=366)
-    ended = client_certificate(bundle.os, now=made)
-    administrator = client_certificate(bundle.k8s, "system:masters", "admin", now=made)
-    exchange(single, ended, administrator)
+def test_expired_client_certificates_are_renewed_without_changing_the_node(single: Rehearsal, bundle: Bundle) -> None:
+    issued = datetime.now(UTC) - timedelta(days=366)
+    expired = client_certificate(bundle.os, now=issued)
+    administrator = client_certificate(bundle.k8s, "system:masters", "admin", now=issued)
+    replace_client_certificates(single, expired, administrator)
     calls, events = len(single.journal("call")), len(single.journal())
-    assert single.steps() == {"talos-lifecycle machines": "update"}  # what the provider calls machines with
+    assert single.steps() == {"talos-lifecycle machines": "update"}  # The provider has the client certificate.
     assert len(single.journal("call")) == calls
     assert "client certificate in the state" in single.up()
-    since = single.journal()[events:]
-    assert {each["event"] for each in since} <= {"call"}, "nothing happened on a machine"
-    assert {each["method"] for each in since} <= READ_ONLY
-    assert end_of(client_of(exported(single)).crt) > datetime.now(UTC) + timedelta(days=364)
-    in_kubeconfig = Identity.of(single.outputs(secrets=True)["kubeconfig"]).crt.decode()
-    assert end_of(in_kubeconfig) > datetime.now(UTC) + timedelta(days=364)
-    resources = json.loads(exported(single))["deployment"]["resources"]
-    assert [each["urn"] for each in resources if has(each, ended) or has(each, administrator)] == []
+    entries = single.journal()[events:]
+    assert {entry["event"] for entry in entries} <= {"call"}, "nothing may happen on the node"
+    assert {entry["method"] for entry in entries} <= READ_ONLY
+    state, next_year = export_state(single), datetime.now(UTC) + timedelta(days=364)
+    assert end_of(talos_client_pair(state).crt) > next_year
+    assert end_of(Identity.of(single.kubeconfig()).crt.decode()) > next_year
+    resources = json.loads(state)["deployment"]["resources"]
+    for pair in (expired, administrator):
+        assert [resource["urn"] for resource in resources if contains_pair(resource, pair)] == []
     assert single.steps() == {}

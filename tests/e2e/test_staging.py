@@ -1,7 +1,7 @@
-"""The staging stack and its foundation on a simulated Scaleway, with a real object storage.
+"""The example stack ``staging`` and its foundation on a simulated Scaleway, with a real S3 server.
 
-They come up as the files are. What follows is run from outside of the private network: machines are reached through
-ports of the gateway, and through none that is shut.
+The tests run in order on one cluster, which is deployed from the unchanged stack files. The later tests run outside the
+private network, so they reach the nodes only through open port forwards on the gateway.
 """
 
 import json
@@ -16,19 +16,17 @@ import pytest
 from talos_stacks.simulator import bringup, scaleway
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS
 from talos_stacks.simulator.stackfile import read
-from tests.e2e.support.killing import Seen, holder_of_the_lock, recover, started, watch
+from tests.e2e.support.killing import Progress, background_up, kill_engine_when, lock_holder, recover
 from tests.e2e.support.rehearsal import Rehearsal, first_json
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
-DESTROY = (sys.executable, "-m", "talos_stacks.cli", "destroy")
-
-REACHED = "import socket; socket.create_connection(('{}', {}), timeout=5)"
+CONNECT_SCRIPT = "import socket; socket.create_connection(('{}', {}), timeout=5)"
 
 
 @pytest.fixture(scope="module")
 def staging(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    """What `make rehearse STACK=staging` brings up."""
+    """The stack as `make rehearse STACK=staging` deploys it."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("staging"), "staging")
     try:
         assert bringup.up(rehearsal.run, read("staging", rehearsal.project), print) == 0
@@ -38,7 +36,7 @@ def staging(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 
 def open_ports(staging: Rehearsal) -> set[int]:
-    """Return the ports of the gateway that are open now."""
+    """Return the gateway ports that are open now."""
     ports: set[int] = set()
     for entry in staging.journal():
         ports |= {entry["port"]} if entry["event"] == "port-opened" else set()
@@ -46,14 +44,14 @@ def open_ports(staging: Rehearsal) -> set[int]:
     return ports
 
 
-def test_the_files_as_they_are_make_a_cluster_that_another_run_leaves_alone(staging: Rehearsal) -> None:
+def test_unchanged_stack_files_deploy_a_cluster(staging: Rehearsal) -> None:
     names = {node["name"] for node in staging.topology["nodes"]}
-    eventually(lambda: {each["machine"] for each in staging.journal("kubelet-joined")} == names, what="every kubelet")
+    eventually(lambda: {entry["machine"] for entry in staging.journal("kubelet-joined")} == names, what="every kubelet")
     assert staging.steps() == {} and staging.journal("violation") == []
 
 
 @pytest.mark.exhaustive
-def test_another_talos_and_another_patch_touch_no_instance_and_keep_its_image(staging: Rehearsal) -> None:
+def test_new_talos_version_and_patch_keep_instances_and_their_image(staging: Rehearsal) -> None:
     staging.topology["versions"]["talos"] = "v1.13.8"
     staging.save()
     staging.patch("all/70-maps.yaml", 'machine: { sysctls: { vm.max_map_count: "262144" } }\n')
@@ -61,26 +59,26 @@ def test_another_talos_and_another_patch_touch_no_instance_and_keep_its_image(st
     staging.topology["versions"]["talos"] = "v1.13.9"
     staging.save()
     (staging.project / "patches/all/70-maps.yaml").unlink()
-    made = {name.split()[0] for name, op in steps.items() if op == "create"}
-    assert made == {"ImageFile", "Snapshot", "Image"} and set(steps.values()) == {"create", "update"}
-    assert {name.split()[0] for name in steps} - made == {"Release", "ConfigurationApply", "Manifests"}
+    created = {name.split()[0] for name, op in steps.items() if op == "create"}
+    assert created == {"ImageFile", "Snapshot", "Image"} and set(steps.values()) == {"create", "update"}
+    assert {name.split()[0] for name in steps} - created == {"Release", "ConfigurationApply", "Manifests"}
 
 
 @pytest.mark.exhaustive
-def test_a_preview_says_what_becomes_of_an_instance_and_refuses_what_it_would_not_survive(
+def test_preview_reports_reboot_and_replacement_and_rejects_volume_loss(
     staging: Rehearsal,
 ) -> None:
     node = staging.node("staging-system-01")
     before = dict(node)
     node["type"] = "PRO2-S"
-    plane = staging.node("staging-controlplane-02")
-    plane["rootVolume"] = {"size": 20, "type": "l_ssd"}
+    control_plane = staging.node("staging-controlplane-02")
+    control_plane["rootVolume"] = {"size": 20, "type": "l_ssd"}
     staging.save()
     output = staging.pulumi("preview", "--non-interactive")
     assert "type: needs a reboot (staging-system-01)" in output
     assert "staging-controlplane-02 (172.16.20.12) leaves, and joins again as a new machine: its pods are" in output
     assert "staging-system-01 (172.16.20.21) leaves" not in output
-    del plane["rootVolume"]
+    del control_plane["rootVolume"]
     del node["ephemeral"]
     staging.save()
     output = staging.pulumi("preview", "--non-interactive", fails=True)
@@ -90,48 +88,53 @@ def test_a_preview_says_what_becomes_of_an_instance_and_refuses_what_it_would_no
 
 
 @pytest.mark.exhaustive
-def test_a_control_plane_whose_instance_is_replaced_leaves_etcd_before(staging: Rehearsal) -> None:
+def test_control_plane_leaves_etcd_before_its_instance_is_replaced(staging: Rehearsal) -> None:
     name = "staging-controlplane-02"
     staging.node(name)["rootVolume"] = {"size": 20, "type": "l_ssd"}
     staging.save()
     since = len(staging.journal())
     staging.up()
-    seen = [each for each in staging.journal()[since:] if name in (each["machine"], each.get("member"))]
-    ends = {"etcd-left", "reset", "deleted", "etcd-voting"}
-    assert [each["event"] for each in seen if each["event"] in ends] == ["reset", "etcd-left", "deleted", "etcd-voting"]
+    entries = [entry for entry in staging.journal()[since:] if name in (entry["machine"], entry.get("member"))]
+    relevant = {"etcd-left", "reset", "deleted", "etcd-voting"}
+    assert [entry["event"] for entry in entries if entry["event"] in relevant] == [
+        "reset",
+        "etcd-left",
+        "deleted",
+        "etcd-voting",
+    ]
     assert staging.journal("violation") == []
 
 
-def test_a_foundation_stays_while_a_cluster_stands_on_it(staging: Rehearsal) -> None:
+def test_foundation_cannot_be_destroyed_while_a_cluster_uses_it(staging: Rehearsal) -> None:
     foundation = str(staging.foundation)
-    before = {each["urn"] for each in staging.state("--stack", foundation)}
-    output = staging.command(*DESTROY, "--stack", foundation, "--yes", fails=True)
+    before = {resource["urn"] for resource in staging.state("--stack", foundation)}
+    output = staging.cli("destroy", "--yes", stack=foundation, fails=True)
     assert "a cluster stands on the private network fr-par/" in output and "(addresses there: 6 of staging)" in output
     assert "nothing was deleted. End it first: `talos-stacks destroy --stack staging`" in output
-    assert {each["urn"] for each in staging.state("--stack", foundation)} == before
+    assert {resource["urn"] for resource in staging.state("--stack", foundation)} == before
 
 
 @pytest.fixture(scope="module")
 def outside(staging: Rehearsal) -> None:
-    """From now on runs come from outside the private network."""
+    """Run all later commands outside the private network."""
     staging.topology["platform"]["talosApi"] = {"open": "during-up"}
-    staging.engine = (sys.executable, "-m", "talos_stacks.pulumi_cli")  # as `make up` does
+    staging.engine = (sys.executable, "-m", "talos_stacks.pulumi_cli")  # `make up` does the same.
     staging.save()
 
 
 @pytest.mark.usefixtures("outside")
-def test_a_way_from_outside_changes_no_machine_and_who_reaches_none_sees_no_drift(staging: Rehearsal) -> None:
-    assert staging.steps("--refresh") == {"talos-lifecycle machines": "update"}, "the provider alone"
+def test_port_forwards_change_no_node_and_closed_ports_cause_no_drift(staging: Rehearsal) -> None:
+    assert staging.steps("--refresh") == {"talos-lifecycle machines": "update"}, "only the provider may change"
 
 
 @pytest.mark.usefixtures("outside")
-def test_nobody_opens_ports_for_pulumi_alone_which_is_said_before_anything_is_done(staging: Rehearsal) -> None:
-    said = staging.command("pulumi", "up", "--yes", "--skip-preview", "--non-interactive", fails=True)
-    assert "1 fault; nothing was changed" in said and "run `make up STACK=staging`" in said
+def test_plain_pulumi_is_rejected_because_it_opens_no_ports(staging: Rehearsal) -> None:
+    output = staging.command("pulumi", "up", "--yes", "--skip-preview", "--non-interactive", fails=True)
+    assert "1 fault; nothing was changed" in output and "run `make up STACK=staging`" in output
 
 
 @pytest.mark.usefixtures("outside")
-def test_ports_are_shut_after_a_run_that_fails(staging: Rehearsal) -> None:
+def test_ports_are_closed_after_a_failed_update(staging: Rehearsal) -> None:
     since = len(staging.journal("port-opened"))
     staging.topology["versions"]["contract"] = "v1.12"
     staging.save()
@@ -141,15 +144,15 @@ def test_ports_are_shut_after_a_run_that_fails(staging: Rehearsal) -> None:
     assert len(staging.journal("port-opened")) > since and open_ports(staging) == set()
 
 
-def test_no_key_of_the_cloud_is_in_what_is_left(staging: Rehearsal) -> None:
-    known = staging.pulumi("config", "get", "scalewaySecretKey").strip()
-    assert len(known) == 36
-    assert not [place for place, text in staging.printed() if known in text]
+def test_cloud_secret_key_is_in_no_leftover_file(staging: Rehearsal) -> None:
+    secret_key = staging.pulumi("config", "get", "scalewaySecretKey").strip()
+    assert len(secret_key) == 36
+    assert not [path for path, text in staging.printed() if secret_key in text]
 
 
 @pytest.fixture(scope="module")
-def larger(staging: Rehearsal, outside: None) -> None:
-    """The stack file has one machine more, with an image of its own."""
+def extra_node(staging: Rehearsal, outside: None) -> None:
+    """Add a node with an image of its own to the stack file."""
     staging.topology["images"]["plain"] = {}
     node = {"name": "staging-system-03", "role": "system", "address": "172.16.20.23", "type": "PRO2-XS"}
     staging.topology["nodes"].append({**node, "image": "plain"})
@@ -158,81 +161,71 @@ def larger(staging: Rehearsal, outside: None) -> None:
 
 @pytest.mark.exhaustive
 @pytest.mark.usefixtures("larger")
-def test_a_preview_of_a_new_machine_warns_of_a_route_that_somebody_took_away(staging: Rehearsal) -> None:
+def test_preview_of_new_node_warns_of_missing_default_route(staging: Rehearsal) -> None:
     for pushed in (False, True):
         with scaleway.made(staging.run).change() as state:
-            (way,) = (each for each in state["things"].values() if each["kind"] == "gateway network")
-            way["routes"] = pushed
-        said = staging.pulumi("preview", "--non-interactive")
-        assert ("platform.foundation: no gateway in fr-par-1 pushes a default route" in said) is not pushed
-        assert "could not be checked" not in said
+            (gateway_network,) = (
+                resource for resource in state["things"].values() if resource["kind"] == "gateway network"
+            )
+            gateway_network["routes"] = pushed
+        output = staging.pulumi("preview", "--non-interactive")
+        assert ("platform.foundation: no gateway in fr-par-1 pushes a default route" in output) is not pushed
+        assert "could not be checked" not in output
 
 
 def snapshots(staging: Rehearsal) -> list[str]:
-    """Return the names of what was imported."""
-    things = json.loads((staging.run.folder / "scaleway.json").read_text())["things"].values()
-    return [each["name"] for each in things if each["kind"] == "snapshot"]
+    """Return the names of the imported volume snapshots."""
+    resources = json.loads((staging.run.folder / "scaleway.json").read_text())["things"].values()
+    return [resource["name"] for resource in resources if resource["kind"] == "snapshot"]
 
 
 @pytest.mark.usefixtures("larger")
 @pytest.mark.parametrize("kind", [pytest.param("ImageFile", marks=pytest.mark.exhaustive), "Snapshot"])
-def test_a_run_that_is_killed_while_an_image_comes_leaves_no_open_port_and_no_snapshot_after_its_recovery(
-    staging: Rehearsal, kind: str
-) -> None:
-    with started(staging) as up:
+def test_recovery_from_killed_image_import_closes_ports_and_deletes_snapshot(staging: Rehearsal, kind: str) -> None:
+    with background_up(staging) as up:
 
-        def now(seen: Seen) -> bool:
-            if reached := any(name.startswith(f"{kind} ") for name in seen.pending):
-                os.killpg(up.pid, signal.SIGKILL)  # all at once: who was left would shut the ports
+        def is_reached(progress: Progress) -> bool:
+            if reached := any(name.startswith(f"{kind} ") for name in progress.pending):
+                os.killpg(up.pid, signal.SIGKILL)  # Kill the whole group: a surviving wrapper would close the ports.
             return reached
 
-        assert watch(staging, up, holder_of_the_lock(staging, up), now)
+        assert kill_engine_when(staging, up, lock_holder(staging, up), is_reached)
     assert 50011 in open_ports(staging)
     recover(staging)
     assert open_ports(staging) == set() and len(snapshots(staging)) == 1
 
 
 @pytest.mark.usefixtures("larger")
-def test_an_import_that_has_failed_is_done_again_as_the_message_says(staging: Rehearsal) -> None:
+def test_failed_image_import_succeeds_after_following_the_hint(staging: Rehearsal) -> None:
     up = (*staging.engine, "up", "--yes", "--skip-preview", "--non-interactive")
-    said = staging.command("env", f"{LIMITS}=import=0", *up, fails=True)
-    cure = re.search(r"`pulumi (state taint)` with the URN of (Snapshot) (\S+), then `up`", " ".join(said.split()))
-    assert cure
-    (urn,) = [each["urn"] for each in staging.state() if each["urn"].endswith(f":{cure[2]}::{cure[3]}")]
-    staging.pulumi(*cure[1].split(), urn, "--yes")
+    output = staging.command("env", f"{LIMITS}=import=0", *up, fails=True)
+    hint = re.search(r"`pulumi (state taint)` with the URN of (Snapshot) (\S+), then `up`", " ".join(output.split()))
+    assert hint
+    (urn,) = [resource["urn"] for resource in staging.state() if resource["urn"].endswith(f":{hint[2]}::{hint[3]}")]
+    staging.pulumi(*hint[1].split(), urn, "--yes")
     staging.up()
     assert staging.steps() == {} and len(snapshots(staging)) == 2
 
 
-def test_the_ports_that_a_run_went_through_are_shut_after_it(staging: Rehearsal) -> None:
+def test_every_opened_port_is_closed_afterwards(staging: Rehearsal) -> None:
     assert {entry["port"] for entry in staging.journal("port-opened")} > {50011, 50012, 50013, 50021, 50023, 40005}
     assert open_ports(staging) == set()
     for address, port in (("172.16.20.11", 50000), ("203.0.113.10", 50011)):
-        said = staging.command(sys.executable, "-c", REACHED.format(address, port), fails=True)
-        assert "ConnectionRefusedError" in said
+        output = staging.command(sys.executable, "-c", CONNECT_SCRIPT.format(address, port), fails=True)
+        assert "ConnectionRefusedError" in output
 
 
 @pytest.mark.exhaustive
 @pytest.mark.usefixtures("larger")
-def test_ports_that_stay_open_change_no_machine_and_are_warned_of(staging: Rehearsal) -> None:
+def test_permanently_open_ports_change_no_node_and_cause_warnings(staging: Rehearsal) -> None:
     staging.up()
     staging.topology["platform"]["talosApi"]["open"] = True
     staging.save()
     assert {name.split()[0] for name in staging.steps()} == {"PublicGatewayPatRule"}
     staging.up()
-    said = staging.pulumi("preview", "--non-interactive")
-    assert "the APIs of all machines are open to the whole Internet since 2" in said
-    status = [
-        sys.executable,
-        "-m",
-        "talos_stacks.cli",
-        "status",
-        "--project",
-        str(staging.project),
-        "--stack",
-        "staging",
-    ]
-    found = first_json(staging.command(*status, "--output", "json", fails=True))  # it has a finding
-    assert {row["stage"] for row in found["nodes"]} == {"running"} and found["cluster"]["endpointAnswers"]
-    (finding,) = found["findings"]
+    output = staging.pulumi("preview", "--non-interactive")
+    assert "the APIs of all machines are open to the whole Internet since 2" in output
+    report = first_json(staging.cli("status", "--output", "json", fails=True))  # A finding makes it fail.
+    assert {row["stage"] for row in report["nodes"]} == {"running"} and report["cluster"]["endpointAnswers"]
+    (finding,) = report["findings"]
     assert finding.startswith("open to the whole Internet since 2") and "staging-system-01" in finding

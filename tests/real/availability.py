@@ -48,4 +48,4 @@ def expect_one_down_at_most(results: Mapping[str, Probes]) -> None:
 def describe_outages(results: Mapping[str, Probes]) -> str:
     seconds = {server: sum(end - start for start, end in probes.outages) for server, probes in results.items()}
     downtimes = ", ".join(f"{server} {total:.0f} s" for server, total in seconds.items())
-    return f"{sum(probes.asked for probes in results.values())} probes; downtime: {downtimes}"
+    return f"{sum(probes.sent for probes in results.values())} probes; downtime: {downtimes}"

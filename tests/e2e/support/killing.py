@@ -1,8 +1,8 @@
-"""Killing the engine at an exact point of a run.
+"""Kill Pulumi at an exact point of an update.
 
-The points are read from where they count: the state that the next run will find, and the journal of what the machines
-saw. The engine is halted at each change of either, looked at, and let go on or killed. So nothing of the lab, the
-program or the engine is changed for it, and it does not happen that a step slips by because the observer was slow.
+A point is defined by the state that the next update will find and by the simulator's journal. Whenever either changes,
+Pulumi is stopped with SIGSTOP, and then continued or killed. This needs no hook in the lab, the program or Pulumi, and
+a slow observer cannot miss a step.
 """
 
 import json
@@ -19,33 +19,32 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.simulator import control
-from tests.e2e.support.rehearsal import CHECKOUT, LONGEST_RUN, Rehearsal, name_of
+from tests.e2e.support import runner
+from tests.e2e.support.rehearsal import LONGEST_RUN, UP, Rehearsal, name_of
 from tests.waiting import eventually
 
-UP = ("up", "--yes", "--skip-preview", "--non-interactive")
-LOOK_EVERY = 0.002
-"""Seconds; the engine needs longer from one write of its state to the next."""
+_POLL_INTERVAL = 0.002
+"""Seconds. This is less than the time between two of Pulumi's state writes."""
 
 
 @dataclass(frozen=True)
-class Seen:
-    """What is on record of a run: names like ``Secrets machine-secrets``."""
+class Progress:
+    """How far an update has come. Resources have names like ``Secrets machine-secrets``."""
 
     recorded: frozenset[str]
     pending: frozenset[str]
     events: tuple[str, ...]
-    """The kinds of what the machines saw, in order."""
+    """The kinds of the journal's events, in order."""
 
 
-def look(rehearsal: Rehearsal) -> Seen:
-    """Read the state as it lies in its file, and the journal."""
+def read_progress(rehearsal: Rehearsal) -> Progress:
     events = tuple(entry["event"] for entry in rehearsal.journal())
-    return Seen(*_recorded_and_pending(state_file(rehearsal).read_bytes()), events)
+    return Progress(*_recorded_and_pending(state_file(rehearsal).read_bytes()), events)
 
 
 @lru_cache(maxsize=1)
 def _recorded_and_pending(state: bytes) -> tuple[frozenset[str], frozenset[str]]:
-    """The journal grows with every call to a machine; the state stays the same for hundreds of them."""
+    """Cached, because the state stays the same while the journal grows by hundreds of API calls."""
     latest = json.loads(state)["checkpoint"]["latest"] or {}
     return (
         frozenset(name_of(resource["urn"]) for resource in latest.get("resources") or []),
@@ -53,40 +52,34 @@ def _recorded_and_pending(state: bytes) -> tuple[frozenset[str], frozenset[str]]
     )
 
 
-def state_of(rehearsal: Rehearsal) -> dict[str, Any]:
-    """Return the checkpoint in its file: what a run that begins now would begin with."""
-    latest: dict[str, Any] = json.loads(state_file(rehearsal).read_text())["checkpoint"]["latest"] or {}
-    return latest
+def checkpoint(rehearsal: Rehearsal) -> dict[str, Any]:
+    """Return the state from its file, as the next update would read it."""
+    return json.loads(state_file(rehearsal).read_text())["checkpoint"]["latest"] or {}
 
 
 def state_file(rehearsal: Rehearsal) -> Path:
-    """Return the file of the stack's state."""
     return rehearsal.run.folder / "state/.pulumi/stacks/talos-stacks" / f"{rehearsal.stack}.json"
 
 
-def kill_when(rehearsal: Rehearsal, now: Callable[[Seen], bool]) -> Seen | None:
-    """Start ``pulumi up`` and kill the engine as soon as ``now`` holds; None when it ended well before that."""
-    with started(rehearsal) as process:
-        engine = holder_of_the_lock(rehearsal, process)
-        seen = watch(rehearsal, process, engine, now)
-        if seen is None:
-            assert process.wait(LONGEST_RUN) == 0, f"the run failed by itself:\n{output_of(rehearsal).read_text()}"
+def kill_when(rehearsal: Rehearsal, is_reached: Callable[[Progress], bool]) -> Progress | None:
+    """Run ``pulumi up`` and kill Pulumi as soon as ``is_reached``. Return None if the update succeeds before that."""
+    with background_up(rehearsal) as process:
+        pid = lock_holder(rehearsal, process)
+        progress = kill_engine_when(rehearsal, process, pid, is_reached)
+        if progress is None:
+            assert process.wait(LONGEST_RUN) == 0, (
+                f"the update failed before the kill:\n{up_log(rehearsal).read_text()}"
+            )
             return None
-        assert process.wait(60) == 128 + signal.SIGKILL
-    return look(rehearsal)
+        assert process.wait(60) == -signal.SIGKILL
+    return read_progress(rehearsal)
 
 
 @contextmanager
-def started(rehearsal: Rehearsal, *options: str) -> Iterator["subprocess.Popen[bytes]"]:
-    """Run ``pulumi up`` in the lab; it is gone afterwards in any case."""
-    with output_of(rehearsal).open("ab") as output:
-        process = subprocess.Popen(
-            rehearsal.inside(*rehearsal.engine, *UP, *options),
-            cwd=CHECKOUT,
-            stdout=output,
-            stderr=output,
-            start_new_session=True,
-        )
+def background_up(rehearsal: Rehearsal, *options: str) -> Iterator["subprocess.Popen[bytes]"]:
+    """Start ``pulumi up`` in a new process group, and kill that group when the block ends."""
+    with up_log(rehearsal).open("ab") as log:
+        process = rehearsal.spawn(*rehearsal.engine, *UP, *options, stdout=log, stderr=log, start_new_session=True)
     try:
         yield process
     finally:
@@ -95,80 +88,88 @@ def started(rehearsal: Rehearsal, *options: str) -> Iterator["subprocess.Popen[b
         process.wait()
 
 
-def output_of(rehearsal: Rehearsal) -> Path:
-    """Return the file with what killed runs printed."""
-    return rehearsal.run.folder / "killed-runs.log"
+def up_log(rehearsal: Rehearsal) -> Path:
+    """Return the file with the output of every ``background_up``."""
+    return rehearsal.run.folder / "background-up.log"
 
 
-def watch(
-    rehearsal: Rehearsal, process: "subprocess.Popen[bytes]", engine: int, now: Callable[[Seen], bool]
-) -> Seen | None:
-    """Kill ``engine`` at the first state or journal for which ``now`` holds, and return it."""
+def kill_engine_when(
+    rehearsal: Rehearsal, process: "subprocess.Popen[bytes]", pid: int, is_reached: Callable[[Progress], bool]
+) -> Progress | None:
+    """Kill ``pid`` as soon as ``is_reached``, and return the progress. Return None if ``process`` exits first."""
     before: object = None
     files = state_file(rehearsal), rehearsal.run.journal
     deadline = time.monotonic() + LONGEST_RUN
     while process.poll() is None:
-        assert time.monotonic() < deadline, "the run neither came to the point nor to its end"
-        mark = marks(*files)
-        if mark == before:
-            time.sleep(LOOK_EVERY)
+        assert time.monotonic() < deadline, "the update neither reached the point nor finished"
+        fingerprint = _fingerprint(*files)
+        if fingerprint == before:
+            time.sleep(_POLL_INTERVAL)
             continue
         with suppress(ProcessLookupError):
-            os.kill(engine, signal.SIGSTOP)
-            seen = look(rehearsal)
-            if now(seen):
-                os.kill(engine, signal.SIGKILL)
-                return seen
-            before = marks(*files)
-            os.kill(engine, signal.SIGCONT)
+            os.kill(pid, signal.SIGSTOP)
+            progress = read_progress(rehearsal)
+            if is_reached(progress):
+                os.kill(pid, signal.SIGKILL)
+                return progress
+            before = _fingerprint(*files)
+            os.kill(pid, signal.SIGCONT)
     return None
 
 
-def marks(state_file: Path, journal_file: Path) -> tuple[int, ...]:
+def _fingerprint(state_file: Path, journal_file: Path) -> tuple[int, ...]:
     """Return numbers that change with every write of the state or the journal."""
     state, journal = state_file.stat(), journal_file.stat()
     return (state.st_ino, state.st_mtime_ns, state.st_size, journal.st_size)
 
 
-def holder_of_the_lock(rehearsal: Rehearsal, process: "subprocess.Popen[bytes]") -> int:
-    """Wait until the engine holds the lock of the stack and return its process id."""
+def lock_holder(rehearsal: Rehearsal, process: "subprocess.Popen[bytes]") -> int:
+    """Wait until Pulumi holds the stack's lock, and return its process ID."""
 
     def holder() -> int | None:
-        assert process.poll() is None, f"the run ended before it began:\n{output_of(rehearsal).read_text()}"
-        with suppress(OSError, ValueError):  # not there yet, not written yet
+        assert process.poll() is None, f"Pulumi exited before it locked the stack:\n{up_log(rehearsal).read_text()}"
+        with suppress(OSError, ValueError):  # The lock file is missing or still empty.
             return next((int(json.loads(lock.read_text())["pid"]) for lock in locks(rehearsal)), None)
         return None
 
-    pid = eventually(holder, what="the lock of the run")
+    pid = eventually(holder, what="the stack's lock")
     assert pid is not None
     assert Path(f"/proc/{pid}/exe").readlink().name == "pulumi"
     return pid
 
 
 def locks(rehearsal: Rehearsal) -> list[Path]:
-    """Return the files of the locks of the stack."""
+    """Return the stack's lock files."""
     folder = rehearsal.run.folder / "state/.pulumi/locks/organization/talos-stacks" / rehearsal.stack
     return sorted(folder.glob("*.json"))
 
 
-def left_behind(rehearsal: Rehearsal) -> list[str]:
-    """Return the command lines of what runs inside the lab; the world and its machines are not inside."""
-    mark = f"{control.VARIABLE}={rehearsal.run.socket}".encode()
-    found = []
+def orphaned_processes(rehearsal: Rehearsal) -> list[str]:
+    """Return the command lines of the processes that run in the lab, except the simulator and its machines."""
+    variable = f"{control.VARIABLE}={rehearsal.run.socket}".encode()
+    commands = []
     for entry in Path("/proc").iterdir():
-        with suppress(OSError):  # ended meanwhile, or another user's
-            if entry.name.isdigit() and mark in (entry / "environ").read_bytes().split(b"\0"):
-                found.append((entry / "cmdline").read_bytes().replace(b"\0", b" ").decode())
-    # Real plugins notice the end of their engine in their own time, which is not ours to test.
+        with suppress(OSError):  # The process has exited or belongs to another user.
+            if entry.name.isdigit() and variable in (entry / "environ").read_bytes().split(b"\0"):
+                commands.append((entry / "cmdline").read_bytes().replace(b"\0", b" ").decode())
+    # How soon real plugins exit after Pulumi is outside this project's control.
     real = ["/pulumi-language-python ", *(["pulumi-resource-talos"] if os.environ.get("LAB_PLUGINS") == "real" else [])]
-    own = " -m tests.e2e."  # what a test runs beside
-    return [command for command in found if not any(name in command for name in (*real, own))]
+    ignored = (*real, f" -m {runner.__name__} ")
+    return [command for command in commands if not any(name in command for name in ignored)]
 
 
 def recover(rehearsal: Rehearsal, *options: str) -> str:
-    """Run the one documented command, ``make recover STACK=…``, as make does, and return what it said."""
-    said = rehearsal.command(
+    """Run the command behind ``make recover``, and return its output."""
+    output = rehearsal.command(
         sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", rehearsal.stack, *options
     )
-    eventually(lambda: not left_behind(rehearsal), what="the end of what the killed engine had started")
-    return said
+    eventually(lambda: not orphaned_processes(rehearsal), what="the exit of the killed update's processes")
+    return output
+
+
+def kill_and_recover(rehearsal: Rehearsal, event: str, count: int = 1) -> None:
+    """Run ``pulumi up``, kill Pulumi after ``count`` new events of one kind, and recover the stack."""
+    target = len(rehearsal.journal(event)) + count
+    progress = kill_when(rehearsal, lambda progress: progress.events.count(event) >= target)
+    assert progress is not None, f"the update finished with fewer than {count} {event} events"
+    recover(rehearsal)

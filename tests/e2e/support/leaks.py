@@ -1,7 +1,7 @@
-"""Looking for secrets where none may be: what a cluster's secrets are, and everything that a run leaves or shows.
+"""Search command output, files and processes for a cluster's secrets.
 
-A secret is looked for as it is, in base64 and out of it; of a key in PEM every line is looked for, so that a part of it
-is found too. What is found is told by the name of the secret and the place, never by the value.
+Each secret is searched for as it is, base64-encoded and base64-decoded. Each line of a PEM key is searched for
+separately, so a partial leak counts. A leak is reported by the secret's name and the location, never by the value.
 """
 
 import base64
@@ -11,6 +11,7 @@ import json
 import os
 import re
 import threading
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -20,146 +21,156 @@ import yaml
 
 from tests.e2e.support.rehearsal import Rehearsal, first_json
 
-SHORTEST = 12
-"""Characters; anything shorter would be found by chance."""
+MIN_LENGTH = 12
+"""Shorter strings would match by chance."""
 SIGNATURE = "4dabf18193072939515e22adb298388d"
 """The key that marks a secret in an exported state."""
 CONFIDENTIAL = frozenset({"key", "secret", "token", "password", "client-key-data", "clientKey", "bootstrapToken"})
-"""Keys whose values are confidential in a machine configuration, a kubeconfig and a talosconfig."""
+"""Keys with confidential values in a machine config, a kubeconfig or a talosconfig."""
 PUBLIC = ("cert", "crt", "caCertificate", "clientCertificate")
-"""Certificates, which are in a secret only because they stand beside their keys."""
-ON_A_MACHINE = frozenset({"machines", "kubeadm"})
-"""Folders with the disks of the simulated machines, etcd's keys on them, and with what the owner of kubeadm's has."""
-FOR_THE_OWNER = frozenset({"kubeconfig", "talosconfig", "passphrase", "factory.pem"})
-"""Files of a run whose purpose it is to hold a credential; they are of mode 0600."""
-A_KEY = "a private key that is none of the cluster's known ones"
+"""Keys of certificates, which are marked as secret only because they are stored with their private keys."""
+MACHINE_FOLDERS = frozenset({"machines", "kubeadm"})
+"""Folders with the simulated disks, which hold etcd's keys, and with the kubeadm administrator's files."""
+CREDENTIAL_FILES = frozenset({"kubeconfig", "talosconfig", "passphrase", "factory.pem"})
+"""Files of a lab that exist to hold a credential. They have mode 0600."""
+UNKNOWN_KEY = "an unknown private key"
 PROGRAM = b"pulumi-language-python-exec"
-OF_THE_HOST = re.compile(rb"PULUMI_CONFIG=[^\0]*\0")
-"""How the language host gives the program its configuration, secrets in clear: to that process alone."""
-LOOK_EVERY = 0.02
-"""Seconds between two looks at all processes."""
+PROGRAM_CONFIG = re.compile(rb"PULUMI_CONFIG=[^\0]*\0")
+"""The variable in which the language host passes plaintext secrets. Only the program's process may have it."""
+SCAN_INTERVAL, SLOW_SCAN_INTERVAL, NEW_PROCESS_AGE = 0.02, 0.5, 5.0  # seconds
+"""New processes are read in every scan, because wrappers exec soon after they start. Older ones are read less often."""
 
 
 def secrets_of(rehearsal: Rehearsal) -> dict[bytes, str]:
-    """Return every form of every secret of a cluster that is up, with its name."""
-    found: dict[bytes, str] = {}
+    """Return every encoding of every secret of a deployed stack, mapped to the secret's name."""
+    secrets: dict[bytes, str] = {}
     exported = first_json(rehearsal.pulumi("stack", "export", "--show-secrets"))
-    for name, value in _marked(exported, ""):
-        for where, text in _confidential(value, name):
-            found |= dict.fromkeys(forms(text), where)
+    for name, value in _state_secrets(exported, ""):
+        for location, text in _confidential(value, name):
+            secrets |= dict.fromkeys(encodings(text), location)
     config = first_json(rehearsal.pulumi("config", "--show-secrets", "--json"))
     for name, entry in config.items():
         if entry.get("secret"):
-            for where, text in _confidential(entry["value"], name):
-                found |= dict.fromkeys(forms(text), where)
-    found |= dict.fromkeys(forms(rehearsal.run.passphrase.read_text()), "the passphrase of the state")
-    return found | dict.fromkeys(any_key(), A_KEY)
+            for location, text in _confidential(entry["value"], name):
+                secrets |= dict.fromkeys(encodings(text), location)
+    secrets |= dict.fromkeys(encodings(rehearsal.run.passphrase.read_text()), "the passphrase of the state")
+    return secrets | dict.fromkeys(_private_key_markers(), UNKNOWN_KEY)
 
 
-def any_key() -> Iterator[bytes]:
-    """Yield what every private key in PEM has in it, also in base64, wherever in a text it begins."""
-    mark = b"PRIVATE KEY-----\n"
-    yield mark
-    yield mark.replace(b"\n", b"\\n")
+def _private_key_markers() -> Iterator[bytes]:
+    """Yield strings that any PEM private key contains: in plain text, in JSON, and in base64 at each alignment."""
+    marker = b"PRIVATE KEY-----\n"
+    yield marker
+    yield marker.replace(b"\n", b"\\n")
     for before in range(3):
         skipped = 0 if before == 0 else 4
-        yield base64.b64encode(b"-" * before + mark)[skipped:-4]
+        yield base64.b64encode(b"-" * before + marker)[skipped:-4]
 
 
-def forms(text: str) -> Iterator[bytes]:
-    """Yield what gives a secret away."""
+def encodings(text: str) -> Iterator[bytes]:
+    """Yield the strings whose presence reveals a secret."""
     pieces = {text, *text.split("."), *_lines(text)}
     with suppress(binascii.Error, UnicodeDecodeError):
         decoded = base64.b64decode(text, validate=True).decode()
         pieces |= {decoded, *_lines(decoded)}
     for piece in pieces:
-        if len(piece) >= SHORTEST and "\n" not in piece and not piece.startswith("-----"):
+        if len(piece) >= MIN_LENGTH and "\n" not in piece and not piece.startswith("-----"):
             yield piece.encode()
             yield base64.b64encode(piece.encode()).rstrip(b"=")[:-1]
     if "\n" in text:
         yield base64.b64encode(text.encode())[:200]
 
 
-def leaks(secrets: Mapping[bytes, str], shown: Iterable[tuple[str, bytes]]) -> list[str]:
-    """Return where which secret stands."""
-    return sorted({f"{name} in {place}" for place, text in shown for form, name in secrets.items() if form in text})
+def leaks(secrets: Mapping[bytes, str], exposed: Iterable[tuple[str, bytes]]) -> list[str]:
+    """Return the secrets that occur in ``exposed``, which holds pairs of a location and its content."""
+    return sorted(
+        {f"{name} in {location}" for location, text in exposed for form, name in secrets.items() if form in text}
+    )
 
 
-def files(*folders: Path) -> Iterator[tuple[str, bytes]]:
-    """Yield the files that a run left, except those that are meant to hold a secret."""
+def leftover_files(*folders: Path) -> Iterator[tuple[str, bytes]]:
+    """Yield the path and content of every file, except those that are meant to hold a secret."""
     for folder in folders:
         for path in sorted(folder.rglob("*")):
-            inside = path.relative_to(folder).parts
-            if path.is_file() and ON_A_MACHINE.isdisjoint(inside) and path.name not in FOR_THE_OWNER:
+            parts = path.relative_to(folder).parts
+            if path.is_file() and MACHINE_FOLDERS.isdisjoint(parts) and path.name not in CREDENTIAL_FILES:
                 with suppress(FileNotFoundError):
                     yield str(path.relative_to(folder)), path.read_bytes()
 
 
-class Processes:
-    """Watches the arguments and the environments of all processes, as ``ps`` shows them, while it is entered."""
+class ProcessWatcher:
+    """A context manager that records the arguments and the environment of every process, as ``ps`` shows them."""
 
     def __init__(self) -> None:
-        """Have seen nothing yet."""
-        self.seen: dict[bytes, str] = {}
-        self._over = threading.Event()
+        self._locations: dict[bytes, str] = {}
+        self._recorded: set[tuple[str, bytes]] = set()
+        self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch, daemon=True)
 
-    def __enter__(self) -> "Processes":
-        """Begin to watch."""
+    def __enter__(self) -> "ProcessWatcher":
         self._thread.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Cease to watch."""
-        self._over.set()
+        self._stop.set()
         self._thread.join()
 
-    def shown(self) -> Iterator[tuple[str, bytes]]:
-        """Yield all that was seen."""
-        for text, place in list(self.seen.items()):
-            yield place, text
+    def exposed(self) -> list[tuple[str, bytes]]:
+        """Return the location and content of everything that was recorded."""
+        return [(location, text) for text, location in list(self._locations.items())]
 
     def _watch(self) -> None:
-        known: set[tuple[str, bytes]] = set()
-        while not self._over.wait(LOOK_EVERY):
-            for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - paths would take most of the time
-                with suppress(OSError):  # ended meanwhile, or another user's
-                    arguments = _of_process(pid, "cmdline")
-                    if (pid, arguments) not in known:
-                        known.add((pid, arguments))
-                        name = arguments.partition(b"\0")[0].decode(errors="replace")
-                        self.seen[arguments] = f"the arguments of {name}"
-                        environment = _of_process(pid, "environ")
-                        # The language host's child may become the program between the two reads.
-                        if PROGRAM in arguments + _of_process(pid, "cmdline"):
-                            environment = OF_THE_HOST.sub(b"", environment)
-                        self.seen[environment] = f"the environment of {name}"
+        first_seen: dict[str, float] = {}
+        last_full_scan = 0.0
+        while not self._stop.wait(SCAN_INTERVAL):
+            now = time.monotonic()
+            pids = filter(str.isdigit, os.listdir("/proc"))  # noqa: PTH208 - Path objects would take most of the time
+            first_seen = {pid: first_seen.get(pid, now) for pid in pids}
+            if now - last_full_scan > SLOW_SCAN_INTERVAL:
+                last_full_scan = now
+            for pid, start in first_seen.items():
+                if last_full_scan == now or now - start < NEW_PROCESS_AGE:
+                    with suppress(OSError):  # The process has exited or belongs to another user.
+                        self._record(pid)
+
+    def _record(self, pid: str) -> None:
+        arguments = _read_process(pid, "cmdline")
+        if (pid, arguments) in self._recorded:
+            return
+        self._recorded.add((pid, arguments))
+        name = arguments.partition(b"\0")[0].decode(errors="replace")
+        self._locations[arguments] = f"the arguments of {name}"
+        environment = _read_process(pid, "environ")
+        # The language host's child may exec the program between the two reads.
+        if PROGRAM in arguments + _read_process(pid, "cmdline"):
+            environment = PROGRAM_CONFIG.sub(b"", environment)
+        self._locations[environment] = f"the environment of {name}"
 
 
-def _of_process(pid: str, part: str) -> bytes:
+def _read_process(pid: str, part: str) -> bytes:
     with io.FileIO(f"/proc/{pid}/{part}") as file:
         return file.readall()
 
 
-def _marked(value: Any, name: str) -> Iterator[tuple[str, Any]]:
-    """Yield what an export with secrets shows as secret."""
+def _state_secrets(value: Any, name: str) -> Iterator[tuple[str, Any]]:
+    """Yield the name and value of everything that an exported state marks as secret."""
     if isinstance(value, dict) and SIGNATURE in value:
         if not name.endswith(PUBLIC):
             yield name, json.loads(value["plaintext"])
     elif isinstance(value, dict):
-        called = str(value.get("urn", name)).rpartition("::")[2]
+        prefix = str(value.get("urn", name)).rpartition("::")[2]
         for key, inner in value.items():
-            yield from _marked(inner, f"{called}.{key}" if called else key)
+            yield from _state_secrets(inner, f"{prefix}.{key}" if prefix else key)
     elif isinstance(value, list):
         for inner in value:
-            yield from _marked(inner, name)
+            yield from _state_secrets(inner, name)
 
 
 def _confidential(value: Any, name: str) -> Iterator[tuple[str, str]]:
-    """Yield the confidential texts in a secret; of a whole document, what stands under keys for such."""
+    """Yield the confidential strings in a secret. For a YAML document, these are the values of confidential keys."""
     if isinstance(value, str) and "\n" in value and "PRIVATE KEY" not in value[:60]:
         for document in yaml.safe_load_all(value):
-            yield from _under_keys(document, name)
+            yield from _confidential_keys(document, name)
     elif isinstance(value, str):
         yield name, value
     elif isinstance(value, dict):
@@ -171,16 +182,16 @@ def _confidential(value: Any, name: str) -> Iterator[tuple[str, str]]:
             yield from _confidential(inner, name)
 
 
-def _under_keys(value: Any, name: str) -> Iterator[tuple[str, str]]:
+def _confidential_keys(value: Any, name: str) -> Iterator[tuple[str, str]]:
     if isinstance(value, dict):
         for key, inner in value.items():
             if isinstance(inner, str) and (key in CONFIDENTIAL or str(key).endswith(("Secret", "Token"))):
                 yield f"{name}: {key}", inner
             else:
-                yield from _under_keys(inner, f"{name}: {key}")
+                yield from _confidential_keys(inner, f"{name}: {key}")
     elif isinstance(value, list):
         for inner in value:
-            yield from _under_keys(inner, name)
+            yield from _confidential_keys(inner, name)
 
 
 def _lines(text: str) -> list[str]:

@@ -1,7 +1,7 @@
-"""``pipeline.py FILE HOST ARGUMENT...``: run for the merge request 3 of a host what pipelines run; run inside a lab.
+"""Run a pipeline job for merge request 3 of a fake Git host, inside a lab: ``pipeline.py FILE HOST ARGUMENT...``.
 
-On github that is a command of the script, on gitlab a job, after what GitLab says of the request as NAME=VALUE. What is
-written there is in FILE afterwards, as JSON.
+For ``github``, the arguments are a command of ``pipelines/run``. For ``gitlab``, they are GitLab's predefined variables
+as NAME=VALUE and then a job name. FILE receives the comments and issues that the job wrote, as JSON.
 """
 
 import json
@@ -17,7 +17,7 @@ from tests.pipelines import gitlab
 from tests.pipelines.npm import gitlab_ci_local
 
 APT = """#!/bin/sh
-# What the image of a job lacks is there already.
+# The packages that a job installs are already present.
 case "$*" in
 "update --quiet" | "install --quiet --yes make python3-venv") ;;
 *) echo "apt-get $*: not here" >&2 && exit 100 ;;
@@ -26,32 +26,31 @@ esac
 
 
 def main() -> int:
-    """Return the exit code of the script, or of the job."""
+    """Return the exit code of the command or job."""
     file, host, *arguments = sys.argv[1:]
     folder = Path(file).parent
     with serving() as api:
-        ended = {"github": on_github, "gitlab": on_gitlab}[host](api, folder, *arguments)
+        result = {"github": run_github_command, "gitlab": run_gitlab_job}[host](api, folder, *arguments)
         Path(file).write_text(json.dumps(api.texts))
-    return ended.returncode
+    return result.returncode
 
 
-def on_github(api: Api, folder: Path, *arguments: str) -> "subprocess.CompletedProcess[bytes]":
-    """Run a command of the script."""
+def run_github_command(api: Api, folder: Path, *arguments: str) -> "subprocess.CompletedProcess[bytes]":
     event = folder / "event.json"
     event.write_text(json.dumps({"pull_request": {"number": 3}}))
     return subprocess.run(["pipelines/run", *arguments], env=os.environ | api.github(str(event)), check=False)
 
 
-def on_gitlab(api: Api, folder: Path, *arguments: str) -> "subprocess.CompletedProcess[bytes]":
-    """Run a job. Only those of the environments preview/* get the token."""
+def run_gitlab_job(api: Api, folder: Path, *arguments: str) -> "subprocess.CompletedProcess[bytes]":
+    """Run a job. Only jobs in the environments preview/* get the token."""
     token = {"type": "variable", "values": {"preview/*": TOKEN}}
     (folder / ".gitlab-ci-local").mkdir(exist_ok=True)
     (folder / ".gitlab-ci-local/variables.yml").write_text(yaml.safe_dump({"global": {"GITLAB_TOKEN": token}}))
     (folder / "bin").mkdir(exist_ok=True)
     (folder / "bin/apt-get").write_text(APT)
     (folder / "bin/apt-get").chmod(0o755)
-    *said, job = arguments
-    variables = {**api.gitlab(), **gitlab.REQUEST, **dict(each.split("=", 1) for each in said)}
+    *assignments, job = arguments
+    variables = {**api.gitlab(), **gitlab.REQUEST, **dict(assignment.split("=", 1) for assignment in assignments)}
     del variables["GITLAB_TOKEN"]
     path = os.pathsep.join([str(folder / "bin"), str(gitlab_ci_local()), os.environ["PATH"]])
     command = gitlab.command("--force-shell-executor", f"--home={folder}", job, **variables)

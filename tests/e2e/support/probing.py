@@ -1,97 +1,117 @@
-"""``python -m tests.e2e.support.probing KUBECONFIG STOP``: asks /readyz at the endpoint every 200 ms, as users do."""
+"""Measure the availability of the Kubernetes API by requesting /readyz every 200 ms."""
 
 import asyncio
-import json
 import ssl
-import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import itemgetter
+from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.talos.kubernetes import PORT, KubernetesError, readyz
-from tests.e2e.support.beside import arguments, ready
+from talos_stacks.clients.talos.kubernetes import PORT, Identity, KubernetesError, readyz
+from talos_stacks.simulator.machine.pki import CURVE
+from tests.e2e.support.kubernetes_api import server_url
+from tests.e2e.support.runner import is_stopped, signal_ready
 
-EVERY, WITHIN, LONGEST = 0.2, 1.0, 10.0  # seconds
+INTERVAL, SLOW, TIMEOUT = 0.2, 1.0, 10.0  # seconds
 LEADERLESS = "only etcd is not ready"
 Renew = Callable[[], Awaitable[ssl.SSLContext | None]]
 
 
 @dataclass
 class Probes:
-    """What came of them. A call that is cut off or turned away is made once more, at once.
+    """The results of probing. A request that fails is retried once, immediately.
 
-    No load balancer can spare its users the call that it has passed to an API server in the moment that it stops.
+    No load balancer can save a request that it has forwarded to an API server just as that server stops.
 
-    ``failed``: the last words of probes without a yes; ``repeated``: the first of those with a second call;
-    ``late``: how many took more than a second, which only a quiet host can judge. ``leaderless``: how many ended with
-    only etcd not ready: it chooses a leader, on a busy host at any time. ``breaks``: first calls that were under way
-    together and failed otherwise are one. ``gap`` is the longest time from one yes to the next, in seconds.
-    ``outages`` has the times of the first and the last probe of each series of failed probes.
+    Attributes:
+        sent: The number of probes.
+        slow: The number that took more than a second. It is meaningful only on an idle host.
+        leaderless: The number for which only etcd was not ready. On a busy host etcd can hold an election at any time.
+        failed: The errors of the probes whose retry failed too.
+        retried: The first errors of the probes that were retried.
+        interruptions: The number of retries. Requests that were in flight together count once.
+        longest_gap: The longest time between two successful probes, in seconds.
+        outages: The times of the first and the last probe of each series of failed probes.
     """
 
-    asked: int = 0
-    late: int = 0
+    sent: int = 0
+    slow: int = 0
     leaderless: int = 0
     failed: list[str] = field(default_factory=list)
-    repeated: list[str] = field(default_factory=list)
-    breaks: int = 0
-    gap: float = 0.0
+    retried: list[str] = field(default_factory=list)
+    interruptions: int = 0
+    longest_gap: float = 0.0
     outages: list[tuple[float, float]] = field(default_factory=list)
 
 
-async def _why_not(url: str, context: ssl.SSLContext) -> str:
-    """Call once; return nothing for a yes."""
-    at = urlsplit(url)
+def cheap_tls_context(kubeconfig: str) -> ssl.SSLContext:
+    """Return a TLS context with a fast key exchange, for monitors that connect several times a second."""
+    context = Identity.of(kubeconfig).context()
+    context.set_ecdh_curve(CURVE)
+    return context
+
+
+async def repeat(action: Callable[[], Coroutine[Any, Any, None]], interval: float, stopped: Callable[[], bool]) -> int:
+    """Start an action at a fixed rate until ``stopped``, wait for those in flight, and return how many started."""
+    count, in_flight = 0, set[asyncio.Task[None]]()
+    while not stopped():
+        count += 1
+        task = asyncio.create_task(action())
+        in_flight.add(task)
+        task.add_done_callback(in_flight.discard)
+        await asyncio.sleep(interval)
+    await asyncio.gather(*in_flight)
+    return count
+
+
+async def _readyz_error(url: str, context: ssl.SSLContext) -> str:
+    """Return why the API server is not ready, or an empty string."""
+    server = urlsplit(url)
     try:
-        said = await readyz(at.hostname or "", context, port=at.port or PORT, timeout=LONGEST)
+        response = await readyz(server.hostname or "", context, port=server.port or PORT, timeout=TIMEOUT)
     except KubernetesError as error:
         return str(error)
-    if said.failing and {*said.failing} <= {"etcd", "etcd-readiness"}:
+    if response.failing and {*response.failing} <= {"etcd", "etcd-readiness"}:
         return LEADERLESS
-    return "" if said.ready else f"{said.status}: {', '.join(said.failing)}"
+    return "" if response.ready else f"{response.status}: {', '.join(response.failing)}"
 
 
 async def probe(url: str, context: ssl.SSLContext, stopped: Callable[[], bool], renew: Renew | None = None) -> Probes:
-    """Probe until ``stopped``. ``renew`` returns a current TLS context, if it can, after a first call has failed."""
+    """Probe until ``stopped``. Before a retry, ``renew`` returns a current TLS context if it can."""
     clock = asyncio.get_running_loop().time
-    found, last, under_way = Probes(), clock(), set[asyncio.Task[None]]()
-    broke, samples = 0.0, list[tuple[float, bool]]()
+    probes, samples = Probes(), list[tuple[float, bool]]()
+    last_success, last_interruption = clock(), 0.0
 
-    async def ask() -> None:
-        nonlocal last, broke, context
-        begun = clock()
-        why = await _why_not(url, context)
+    async def probe_once() -> None:
+        nonlocal last_success, last_interruption, context
+        started = clock()
+        error = await _readyz_error(url, context)
         answered = clock()
-        if why and why != LEADERLESS:
-            found.repeated.append(why)
-            found.breaks, broke = found.breaks + (begun > broke), clock()
+        if error and error != LEADERLESS:
+            probes.retried.append(error)
+            probes.interruptions += started > last_interruption
+            last_interruption = clock()
             context = (renew and await renew()) or context
-            why = await _why_not(url, context)
-        samples.append((answered, why not in ("", LEADERLESS)))
-        if why == LEADERLESS:
-            found.leaderless += 1
-        elif why:
-            found.failed.append(why)
+            error = await _readyz_error(url, context)
+        samples.append((answered, error not in ("", LEADERLESS)))
+        if error == LEADERLESS:
+            probes.leaderless += 1
+        elif error:
+            probes.failed.append(error)
         else:
-            found.late += clock() - begun > WITHIN
-            found.gap, last = max(found.gap, clock() - last), clock()
+            probes.slow += clock() - started > SLOW
+            probes.longest_gap, last_success = max(probes.longest_gap, clock() - last_success), clock()
 
-    while not stopped():
-        found.asked += 1
-        task = asyncio.create_task(ask())
-        under_way.add(task)
-        task.add_done_callback(under_way.discard)
-        await asyncio.sleep(EVERY)
-    await asyncio.gather(*under_way)
-    found.gap = max(found.gap, clock() - last)
+    probes.sent = await repeat(probe_once, INTERVAL, stopped)
+    probes.longest_gap = max(probes.longest_gap, clock() - last_success)
     series = [list(group) for failed, group in groupby(sorted(samples), key=itemgetter(1)) if failed]
-    found.outages = [(failures[0][0], failures[-1][0]) for failures in series]
-    return found
+    probes.outages = [(failures[0][0], failures[-1][0]) for failures in series]
+    return probes
 
 
-if __name__ == "__main__":
-    ready()
-    url, context, stop = arguments()
-    sys.stdout.write(json.dumps(vars(asyncio.run(probe(url, context, stop.exists)))))
+async def monitor_readyz(kubeconfig: str, url: str = "") -> Probes:
+    """Probe ``url``, by default the kubeconfig's server, for ``Rehearsal.monitor``."""
+    signal_ready()
+    return await probe(url or server_url(kubeconfig), cheap_tls_context(kubeconfig), is_stopped)

@@ -1,10 +1,10 @@
-"""A copy of the program that a test may change, rehearsed in a lab of its own with the real engine."""
+"""A modifiable copy of the project, deployed by the real Pulumi CLI into a lab of its own."""
 
 import json
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -16,21 +16,34 @@ from talos_stacks.simulator import control, lifecycle
 from talos_stacks.simulator.exec import entering
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
+from tests.checkout import ROOT
+from tests.e2e.support import runner
 
-CHECKOUT = Path(__file__).resolve().parents[3]
+CHECKOUT = ROOT
 PROGRAM = ("__main__.py", "patches", "provider")
-AS_IN_REALITY = {"LAB_IMPORT": "yes", "LAB_RECOVER": "yes", "NO_COLOR": "1"}
-"""Variables: machine secrets are imported and etcd starts from a snapshot where the stack file says so."""
+ENVIRONMENT = {"LAB_IMPORT": "yes", "LAB_RECOVER": "yes", "NO_COLOR": "1"}
+"""Makes the lab import machine secrets and restore etcd as the stack file says. By default it skips both."""
 LONGEST_RUN = 900.0
-"""Seconds after which a command hangs, also on a busy computer."""
+"""Seconds after which a command counts as hung, even on a busy host."""
+UP = ("up", "--yes", "--skip-preview", "--non-interactive")
 Json = dict[str, Any]
+LabFunction = Callable[..., Awaitable[Any]]
+"""A module-level async function whose arguments and result can be written as JSON."""
 
 
 class Rehearsal:
-    """One stack in one lab. ``project`` is the copy, ``topology`` the cluster in its file, ``config`` the rest."""
+    """One stack in one lab.
+
+    Attributes:
+        project: The copy of the project.
+        topology: The cluster in the stack file. Change it, then call ``save``.
+        config: The other keys of the stack file.
+        engine: The command that runs Pulumi.
+        run: The lab's files and environment.
+    """
 
     def __init__(self, folder: Path, stack: str = "lab") -> None:
-        """Copy the program and a stack of the checkout."""
+        """Copy the project and one of the example stacks into ``folder``."""
         self.stack = stack
         self.project = folder / "project"
         self.project.mkdir(parents=True)
@@ -47,39 +60,38 @@ class Rehearsal:
         if self.foundation:
             shutil.copy(CHECKOUT / f"Pulumi.{self.foundation}.yaml", self.project)
         self.engine: tuple[str, ...] = ("pulumi",)
-        """What is typed in place of pulumi."""
         self.run = Run(stack, folder / "runs")
         self._entries: list[Json] = []
-        self._read = 0  # bytes of the journal: it grows long, and is asked for again and again
+        self._journal_offset = 0  # The journal grows long and is polled, so each byte is read only once.
         self.save()
 
     def save(self) -> None:
-        """Write the stack file; racks what a running lab does not have yet."""
+        """Write the stack file. A running lab also gets the machines that it lacks."""
         self.write()
         if self.run.settings():
             self.start()
 
     def write(self) -> None:
-        """Write the stack file alone."""
+        """Write the stack file without changing the lab."""
         config = {**({"talos-stacks:cluster": self.topology} if self.topology else {}), **self.config}
         (self.project / f"Pulumi.{self.stack}.yaml").write_text(yaml.safe_dump({"config": config}, sort_keys=False))
 
     def patch(self, path: str, text: str) -> None:
-        """Add or replace a file of patches/."""
+        """Add or replace a file in patches/."""
         file = self.project / "patches" / path
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
 
     def start(self) -> None:
-        """Start the lab with its machines, and an empty Pulumi stack; one that is up gets what it lacks."""
+        """Start the lab with its machines and an empty Pulumi stack, or add what a running lab lacks."""
         with pytest.MonkeyPatch.context() as patch:
-            for name, value in AS_IN_REALITY.items():
+            for name, value in ENVIRONMENT.items():
                 patch.setenv(name, value)
             lifecycle.start(self.run, read(self.stack, self.project), print)
 
     @contextmanager
     def living(self) -> Iterator["Rehearsal"]:
-        """The lab with its cluster up, and the foundation under it, until the block ends."""
+        """Start the lab, deploy the foundation and the cluster, and stop the lab when the block ends."""
         self.start()
         try:
             if self.foundation:
@@ -90,123 +102,182 @@ class Rehearsal:
             self.down()
 
     def down(self) -> None:
-        """End it; another one begins its journal anew."""
+        """Stop the lab. The next one starts with an empty journal."""
         lifecycle.stop(self.run, print)
-        self._entries, self._read = [], 0
+        self._entries, self._journal_offset = [], 0
 
     def pulumi(self, *arguments: str, fails: bool = False) -> str:
-        """Run pulumi inside and return what it printed; it must succeed, or fail if ``fails``."""
-        ended = self.ended(*self.engine, *arguments)
-        output = ended.stdout + ended.stderr
-        assert (ended.returncode != 0) is fails, (
-            f"pulumi {' '.join(arguments)} ended with {ended.returncode}:\n{output}"
+        """Run Pulumi in the lab and return its output. It must succeed, or fail if ``fails`` is set."""
+        result = self.ended(*self.engine, *arguments)
+        output = result.stdout + result.stderr
+        assert bool(result.returncode) is fails, (
+            f"pulumi {' '.join(arguments)} exited with {result.returncode}:\n{output}"
         )
         return output
 
     def command(self, *command: str, fails: bool = False) -> str:
-        """Run any command inside and return what it printed; it must succeed, or fail if ``fails``."""
-        ended = self.ended(*command)
-        assert bool(ended.returncode) is fails, (
-            f"{' '.join(command)} ended with {ended.returncode}:\n{ended.stdout}{ended.stderr}"
+        """Run a command in the lab and return its standard output. With ``fails``, expect and include errors."""
+        result = self.ended(*command)
+        assert bool(result.returncode) is fails, (
+            f"{' '.join(command)} exited with {result.returncode}:\n{result.stdout}{result.stderr}"
         )
-        return ended.stdout + (ended.stderr if fails else "")
+        return result.stdout + (result.stderr if fails else "")
 
-    def ended(self, *command: str) -> "subprocess.CompletedProcess[str]":
-        """Run any command inside, as `lab run` does without a process of its own for it, and return how it ended."""
+    def ended(self, *command: str, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
+        """Run a command in the lab and return its result. This is `talos-stacks-lab run` without the start-up time."""
         return subprocess.run(
             entering(self.run, command),
             cwd=CHECKOUT,
-            env=self.run.environment() | AS_IN_REALITY,
+            env=self.run.environment() | ENVIRONMENT,
+            input=stdin,
             capture_output=True,
             text=True,
             timeout=LONGEST_RUN,
             check=False,
         )
 
+    def spawn(self, *command: str, **options: Any) -> "subprocess.Popen[Any]":
+        """Start a command in the lab, with options for ``subprocess.Popen``."""
+        environment = self.run.environment() | ENVIRONMENT
+        return subprocess.Popen(entering(self.run, command), cwd=CHECKOUT, env=environment, **options)
+
+    def cli(self, *arguments: str, fails: bool = False, stack: str = "") -> str:
+        """Run ``talos-stacks`` on this project through ``command``, by default on this stack."""
+        return self.command(*self._cli_command(arguments, stack or self.stack), fails=fails)
+
+    def cli_result(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+        """Run ``talos-stacks`` on this stack and return its result."""
+        return self.ended(*self._cli_command(arguments, self.stack))
+
+    def _cli_command(self, arguments: tuple[str, ...], stack: str) -> list[str]:
+        return [sys.executable, "-m", "talos_stacks.cli", *arguments, "--project", str(self.project), "--stack", stack]
+
+    def call(self, function: LabFunction, *arguments: Any) -> Any:
+        """Run a function in the lab's network and return its result."""
+        result = self.ended(*_runner_command(function), stdin=json.dumps(arguments))
+        assert result.returncode == 0, f"{function.__name__} failed:\n{result.stderr}"
+        return json.loads(result.stdout)
+
+    @contextmanager
+    def monitor(self, function: LabFunction, *arguments: Any) -> Iterator[Json]:
+        """Run a function in the lab's network during the block. Afterwards the yielded dict has its result.
+
+        The function must call ``runner.signal_ready``, and return when ``runner.is_stopped``.
+        """
+        with self.spawn(
+            *_runner_command(function), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        ) as process:
+            print(json.dumps(arguments), file=process.stdin, flush=True)
+            assert process.stdout.readline() == runner.READY
+            result: Json = {}
+            try:
+                yield result
+            finally:
+                result |= json.loads(process.communicate(timeout=LONGEST_RUN)[0])
+
     def up(self, *arguments: str, fails: bool = False) -> str:
-        """``pulumi up``."""
-        return self.pulumi("up", "--yes", "--skip-preview", "--non-interactive", *arguments, fails=fails)
+        """Run ``pulumi up`` without a preview."""
+        return self.pulumi(*UP, *arguments, fails=fails)
 
     def steps(self, *arguments: str) -> dict[str, str]:
-        """Preview and return what would be done to each resource, by name and kind; what stays the same is left out."""
+        """Run a preview, and return the operation for each resource that would change, by ``Kind name``."""
         output = self.pulumi("preview", "--json", "--non-interactive", *arguments)
-        found = first_json(output)["steps"]
-        return {name_of(step["urn"]): step["op"] for step in found if step["op"] not in {"same", "refresh", "read"}}
+        steps = first_json(output)["steps"]
+        return {name_of(step["urn"]): step["op"] for step in steps if step["op"] not in {"same", "refresh", "read"}}
 
     def node(self, name: str) -> Json:
         """Return a node of the stack file."""
-        found: Json = next(node for node in self.topology["nodes"] if node["name"] == name)
-        return found
+        return next(node for node in self.topology["nodes"] if node["name"] == name)
 
     def state(self, *arguments: str, show_secrets: bool = False) -> list[Json]:
-        """Return the resources of the stack, secrets encrypted unless they are asked for."""
-        shown = ["--show-secrets"] if show_secrets else []
-        deployment = first_json(self.pulumi("stack", "export", *shown, *arguments))["deployment"]
-        resources: list[Json] = deployment.get("resources", [])
-        return resources
+        """Return the resources in the stack's state."""
+        options = ["--show-secrets"] if show_secrets else []
+        return first_json(self.pulumi("stack", "export", *options, *arguments))["deployment"].get("resources", [])
 
     def configurations(self) -> dict[str, str]:
-        """Return the configuration on record of each node, with its secrets."""
-        applied = (each for each in self.state(show_secrets=True) if each["type"].endswith(":ConfigurationApply"))
+        """Return each node's machine config from the state, with its secrets."""
+        applied = (
+            resource for resource in self.state(show_secrets=True) if resource["type"].endswith(":ConfigurationApply")
+        )
         return {
-            name_of(each["urn"]).split()[1]: json.loads(each["inputs"]["machineConfigurationInput"]["plaintext"])
-            for each in applied
+            name_of(resource["urn"]).split()[1]: json.loads(
+                resource["inputs"]["machineConfigurationInput"]["plaintext"]
+            )
+            for resource in applied
         }
 
     def forget(self, name: str) -> None:
-        """Take the applied configuration of a node off the record, as after its retirement."""
-        urn = next(each["urn"] for each in self.state() if each["urn"].endswith(f":ConfigurationApply::{name}"))
+        """Delete a node's applied configuration from the state, as its retirement would."""
+        urn = next(
+            resource["urn"] for resource in self.state() if resource["urn"].endswith(f":ConfigurationApply::{name}")
+        )
         self.pulumi("state", "delete", "--force", "--target-dependents", "--yes", urn)
 
     def outputs(self, *, secrets: bool = False) -> Json:
         """Return the outputs of the stack."""
-        shown = ["--show-secrets"] if secrets else []
-        return first_json(self.pulumi("stack", "output", "--json", *shown))
+        options = ["--show-secrets"] if secrets else []
+        return first_json(self.pulumi("stack", "output", "--json", *options))
+
+    def kubeconfig(self) -> str:
+        return self.outputs(secrets=True)["kubeconfig"]
+
+    def talosconfig(self) -> str:
+        return self.outputs(secrets=True)["talosconfig"]
+
+    def machines(self) -> dict[str, Json]:
+        """Return the simulator's description of each machine, by name."""
+        return {machine["name"]: machine for machine in control.machines(at=self.run.socket)}
+
+    def machines_with(self, event: str, since: int = 0) -> list[str]:
+        """Return the machine of each event of one kind, in order, after the first ``since`` journal entries."""
+        return [entry["machine"] for entry in self.journal()[since:] if entry["event"] == event]
 
     def journal(self, event: str | None = None) -> list[Json]:
-        """Return what the machines saw, all of it or one kind of event."""
+        """Return the simulator's journal entries: all of them, or those of one kind of event."""
         with self.run.journal.open("rb") as file:
-            file.seek(self._read)
+            file.seek(self._journal_offset)
             written = file.read()
-        whole = written[: written.rfind(b"\n") + 1]  # the machines write on while this reads
-        self._read += len(whole)
-        self._entries += map(json.loads, whole.splitlines())
+        complete = written[: written.rfind(b"\n") + 1]  # The simulator may be in the middle of a line.
+        self._journal_offset += len(complete)
+        self._entries += map(json.loads, complete.splitlines())
         return [entry for entry in self._entries if event in (None, entry["event"])]
 
     def fault(self, machine: str, name: str, **arguments: float) -> None:
-        """Switch a fault on."""
+        """Inject a fault."""
         control.fault(machine, name, arguments, at=self.run.socket)
 
     def clear(self, machine: str, name: str) -> None:
-        """Switch a fault off."""
+        """Remove a fault."""
         control.clear_fault(machine, name, at=self.run.socket)
 
     def power(self, machine: str, state: str) -> None:
-        """Turn a machine on or off, or cycle it."""
+        """Turn a machine ``on`` or ``off``, or ``cycle`` its power."""
         control.power(machine, state, at=self.run.socket)
 
     def printed(self) -> Iterator[tuple[str, str]]:
-        """Yield every text that the run left in files, except the state, which is encrypted value by value."""
+        """Yield the path and text of the lab's log, JSON and text files."""
         for file in sorted(self.run.folder.rglob("*")):
             if file.is_file() and file.suffix in {".log", ".jsonl", ".json", ".txt"} and "home" not in file.parts:
                 yield str(file), file.read_text(errors="replace")
 
     def inside(self, *command: str) -> list[str]:
-        """Return the command line that runs another one inside of this lab, for tests that start it themselves."""
+        """Return the `talos-stacks-lab run` command line that runs ``command`` in this lab."""
         lab = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), "run", self.stack, "--"]
         return ["env", f"LAB_HOME={self.run.home}", *lab, *command]
 
 
+def _runner_command(function: LabFunction) -> list[str]:
+    return [sys.executable, "-m", runner.__name__, function.__module__, function.__name__]
+
+
 def of_stack(name: str) -> Json:
-    """Return the topology of a stack of the checkout."""
-    found: Json = yaml.safe_load((CHECKOUT / f"Pulumi.{name}.yaml").read_text())["config"]["talos-stacks:cluster"]
-    return found
+    """Return the topology of an example stack."""
+    return yaml.safe_load((CHECKOUT / f"Pulumi.{name}.yaml").read_text())["config"]["talos-stacks:cluster"]
 
 
 def first_json(output: str) -> Json:
-    """Return the first JSON object in what was printed, which warnings may surround."""
-    found: Json = json.JSONDecoder().raw_decode(output, output.index("{"))[0]
-    return found
+    """Return the first JSON object in a command's output, which warnings may surround."""
+    return json.JSONDecoder().raw_decode(output, output.index("{"))[0]
 
 
 def name_of(urn: str) -> str:

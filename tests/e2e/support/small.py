@@ -1,4 +1,4 @@
-"""One small cluster for every platform: a control plane and a worker, with what the platform itself wants to know."""
+"""A minimal cluster for each platform: one control plane, one worker, and the platform's required settings."""
 
 import copy
 from typing import Any
@@ -14,7 +14,7 @@ _CLUSTER: dict[str, Any] = {
         {"name": "small-worker", "role": "worker", "address": "10.30.0.121"},
     ],
 }
-_OWN: dict[str, dict[str, Any]] = {
+_PLATFORMS: dict[str, dict[str, Any]] = {
     "bare-metal": {"platform": {}, "node": {"installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}}},
     "openstack": {
         "platform": {
@@ -39,16 +39,14 @@ _OWN: dict[str, dict[str, Any]] = {
         "folders": ["scaleway"],
     },
 }
-"""By platform its settings, those of each of its machines, and the manifests that it needs."""
+"""For each platform: its settings, the settings of each node, and the manifest folders that it needs."""
 
 
 def small(kind: str) -> Any:
-    """Return the cluster on a platform."""
-    assert kind in _OWN, (
-        f"nothing shows that {kind} is a platform like the others: describe it in tests/e2e/support/small.py"
-    )
-    own, cluster = copy.deepcopy(_OWN[kind]), copy.deepcopy(_CLUSTER)
-    cluster["platform"] = {"kind": kind, **own["platform"]}
-    cluster["nodes"] = [{**node, **own["node"]} for node in cluster["nodes"]]
-    cluster["manifests"] = {"folders": ["runtime-classes", *own.get("folders", ())]}
+    """Return the topology of the minimal cluster on a platform."""
+    assert kind in _PLATFORMS, f"the parity tests do not cover {kind}; add it to tests/e2e/support/small.py"
+    settings, cluster = copy.deepcopy(_PLATFORMS[kind]), copy.deepcopy(_CLUSTER)
+    cluster["platform"] = {"kind": kind, **settings["platform"]}
+    cluster["nodes"] = [{**node, **settings["node"]} for node in cluster["nodes"]]
+    cluster["manifests"] = {"folders": ["runtime-classes", *settings.get("folders", ())]}
     return cluster

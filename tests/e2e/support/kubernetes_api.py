@@ -1,0 +1,162 @@
+"""Kubernetes API calls for ``Rehearsal.call``. Each takes the text of a kubeconfig."""
+
+import asyncio
+import socket
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from itertools import chain
+from typing import Any
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.talos.client import PORT as TALOS_PORT
+from talos_stacks.clients.talos.kubernetes import Identity
+
+DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
+BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
+_CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
+_NOT_READY_TAINT = "node.kubernetes.io/not-ready"
+_CONNECT_TIMEOUT = 30.0
+"""Seconds. A VIP needs time to move when its holder goes down."""
+_POLL_INTERVAL = 0.2
+
+
+def server_url(kubeconfig: str) -> str:
+    return next(line.split()[-1] for line in kubeconfig.splitlines() if line.strip().startswith("server:"))
+
+
+@asynccontextmanager
+async def connect(kubeconfig: str) -> AsyncIterator[Client]:
+    """Yield a client as soon as the API server is ready."""
+    async with Client(server_url(kubeconfig), Identity.of(kubeconfig).context()) as client:
+        async with asyncio.timeout(_CONNECT_TIMEOUT):
+            while not await _is_ready(client):
+                await asyncio.sleep(_POLL_INTERVAL)
+        yield client
+
+
+async def _is_ready(client: Client) -> bool:
+    with suppress(KubernetesError):
+        return await client.ready()
+    return False
+
+
+async def _all_nodes(kubeconfig: str) -> list[nodes.Node]:
+    async with connect(kubeconfig) as client:
+        return list(await nodes.nodes(client))
+
+
+def leftovers_on(node: nodes.Node) -> list[str]:
+    """Return what an unfinished operation leaves on a Node: the cordon and this project's annotations."""
+    annotations = [key for key in node.annotations if key.startswith("talos-stacks.dev/")]
+    return [*(["unschedulable"] if node.unschedulable else []), *annotations]
+
+
+async def node_leftovers(kubeconfig: str) -> dict[str, list[str]]:
+    """Return the name of every Node, with its ``leftovers_on``."""
+    return {node.name: leftovers_on(node) for node in await _all_nodes(kubeconfig)}
+
+
+async def node_addresses(kubeconfig: str) -> dict[str, list[str]]:
+    """Return the IP addresses of every Node. Fails unless the Talos API accepts connections on all of them."""
+    addresses = {node.name: sorted({*node.addresses} - {node.name}) for node in await _all_nodes(kubeconfig)}
+    for address in chain(*addresses.values()):
+        socket.create_connection((address, TALOS_PORT), timeout=5).close()
+    return addresses
+
+
+async def node_architectures(kubeconfig: str) -> dict[str, str]:
+    async with connect(kubeconfig) as client:
+        items = (await client.get("/api/v1/nodes"))["items"]
+    return {node["metadata"]["name"]: node["metadata"]["labels"]["kubernetes.io/arch"] for node in items}
+
+
+async def wait_for_missed_heartbeats(kubeconfig: str, name: str) -> None:
+    """Wait until Kubernetes has noticed that a Node sends no heartbeats."""
+    async with asyncio.timeout(300):
+        while True:
+            with suppress(KubernetesError):
+                if any(node.name == name and not node.heard for node in await _all_nodes(kubeconfig)):
+                    return
+            await asyncio.sleep(1)
+
+
+async def config_maps(kubeconfig: str) -> dict[str, dict[str, str]]:
+    """Return the data of the ConfigMaps in the default namespace, except the one that Kubernetes creates."""
+    async with connect(kubeconfig) as client:
+        items = (await client.get(_CONFIG_MAPS))["items"]
+    data = {item["metadata"]["name"]: item.get("data", {}) for item in items}
+    data.pop("kube-root-ca.crt", None)
+    return data
+
+
+async def overwrite_config_map(kubeconfig: str, name: str, field_manager: str, data: dict[str, str]) -> None:
+    """Take over keys of a ConfigMap as another field manager."""
+    config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data}
+    async with connect(kubeconfig) as client:
+        await client.apply(f"{_CONFIG_MAPS}/{name}", config_map, field_manager, force=True)
+
+
+def budgeted_workload(name: str, **pod_spec: Any) -> dict[str, dict[str, Any]]:
+    """Return a Deployment of two pods and a PodDisruptionBudget that keeps one, by the API paths that create them."""
+    labels = {"app": name}
+    selector = {"matchLabels": labels}
+    containers = [{"name": name, "image": f"registry.example.internal/{name}:1"}]
+    template = {"metadata": {"labels": labels}, "spec": {"containers": containers, **pod_spec}}
+    specs = {
+        DEPLOYMENTS: {"replicas": 2, "selector": selector, "template": template},
+        BUDGETS: {"minAvailable": 1, "selector": selector},
+    }
+    return {path: {"metadata": {"name": name}, "spec": spec} for path, spec in specs.items()}
+
+
+async def wait_until_evictable(client: Client, name: str) -> None:
+    """Wait until both pods of a ``budgeted_workload`` run and its budget has counted them."""
+    async with asyncio.timeout(120):
+        while (await client.get(f"{BUDGETS}/{name}")).get("status", {}).get("disruptionsAllowed") != 1:
+            await asyncio.sleep(_POLL_INTERVAL)
+
+
+async def pin_pods(kubeconfig: str, node: str) -> None:
+    """Block the drain of a Node: the budget allows the second eviction only when the first pod runs elsewhere."""
+    async with connect(kubeconfig) as client:
+        for path, manifest in budgeted_workload("pinned", nodeSelector={"kubernetes.io/hostname": node}).items():
+            await client.post(path, manifest)
+        await wait_until_evictable(client, "pinned")
+
+
+async def unpin_pods(kubeconfig: str) -> None:
+    """Let the pods of ``pin_pods`` run on any Node."""
+    async with connect(kubeconfig) as client:
+        await client.merge(f"{DEPLOYMENTS}/pinned", {"spec": {"template": {"spec": {"nodeSelector": None}}}})
+        await wait_until_evictable(client, "pinned")
+
+
+async def scheduling_summary(kubeconfig: str) -> dict[str, Any]:
+    """Wait until all Deployments and Nodes are ready. Return the provider IDs, taints and RuntimeClasses."""
+    async with connect(kubeconfig) as client:
+        not_ready = ["all"]
+        try:
+            async with asyncio.timeout(120):
+                while not_ready := await _not_ready(client):
+                    await asyncio.sleep(_POLL_INTERVAL)
+        except TimeoutError:
+            sys.exit(f"not ready: {', '.join(not_ready)}")
+        items = (await client.get("/api/v1/nodes"))["items"]
+        classes = (await client.get("/apis/node.k8s.io/v1/runtimeclasses"))["items"]
+    return {
+        "providerIDs": {node["metadata"]["name"]: node["spec"].get("providerID", "") for node in items},
+        "taints": sorted({taint for node in items for taint in _taints(node)}),
+        "runtimeClasses": sorted(runtime_class["metadata"]["name"] for runtime_class in classes),
+    }
+
+
+async def _not_ready(client: Client) -> list[str]:
+    deployments = (await client.get("/apis/apps/v1/deployments"))["items"]
+    items = [item for item in deployments if item["status"].get("availableReplicas") != item["spec"]["replicas"]]
+    items += [node for node in (await client.get("/api/v1/nodes"))["items"] if _NOT_READY_TAINT in _taints(node)]
+    return [item["metadata"]["name"] for item in items]
+
+
+def _taints(node: dict[str, Any]) -> list[str]:
+    return [taint["key"] for taint in node["spec"].get("taints", ())]

@@ -1,0 +1,128 @@
+"""Talos API calls for ``Rehearsal.call``: what an operator does with talosctl. Most take the text of a talosconfig."""
+
+import asyncio
+import base64
+from collections.abc import Awaitable, Callable
+
+import yaml
+from grpclib.exceptions import GRPCError
+
+from talos_stacks.clients.talos import Client, Credentials, TalosError
+from talos_stacks.clients.talos.gen import machine_pb2
+from talos_stacks.machinery import (
+    GenerateArgs,
+    client_certificate,
+    generate_configuration,
+    generate_secrets,
+    talosconfig,
+)
+
+_COMMON_PATCH = """
+machine:
+  install:
+    image: factory.talos.dev/installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.13.9
+    diskSelector: {busPath: "/pci0000:00/0000:00:05.0/virtio2/"}
+  sysctls: {vm.nr_hugepages: "64"}
+  kubelet: {extraArgs: {rotate-server-certificates: "true"}}
+  registries: {config: {ghcr.io: {auth: {username: cluster, password: a-secret-of-ghcr}}}}
+"""
+_NODE_PATCH = """
+machine:
+  network:
+    interfaces: [{{interface: eth0, addresses: [{address}/24], routes: [{{network: 0.0.0.0/0, gateway: 10.30.0.2}}]}}]
+---
+apiVersion: v1alpha1
+kind: HostnameConfig
+auto: "off"
+hostname: {name}
+"""
+
+
+def _connect(config: str, address: str = "") -> Client:
+    """Return a client for a node, by default the talosconfig's first endpoint."""
+    document = yaml.safe_load(config)
+    context = document["contexts"][document["context"]]
+    credentials = Credentials(*(base64.b64decode(context[key]) for key in ("ca", "crt", "key")))
+    return Client(address or context["endpoints"][0], credentials)
+
+
+async def create_cluster_manually(addresses: dict[str, str]) -> str:
+    """Configure the machines, bootstrap the first as the only control plane, and return the talosconfig."""
+    bundle, endpoint = generate_secrets("v1.13"), next(iter(addresses.values()))
+    for name, address in addresses.items():
+        role = "controlplane" if address == endpoint else "worker"
+        patches = (_COMMON_PATCH, _NODE_PATCH.format(name=name, address=address))
+        arguments = GenerateArgs("manual", f"https://{endpoint}:6443", role, bundle, "v1.13", "1.35.0", patches)
+        async with Client(address, None, name=name) as client:
+            await client.apply(generate_configuration(arguments))
+    config = talosconfig("manual", bundle.os.crt, client_certificate(bundle.os), [endpoint], [*addresses.values()])
+    async with _connect(config) as client:
+        while True:
+            try:
+                await client.bootstrap()
+                return config
+            except TalosError:  # The machine is still installing or booting.
+                await asyncio.sleep(0.2)
+
+
+async def apply_configs(config: str, by_address: dict[str, str], dry_run: bool = False) -> list[str]:
+    """Apply machine configs, and return each node's description of the change."""
+    details = []
+    for address, text in by_address.items():
+        async with _connect(config, address) as client:
+            details.append((await client.apply(text, dry_run=dry_run)).details)
+    return details
+
+
+async def remove_etcd_member(config: str, address: str, hostname: str) -> None:
+    """Have the control plane at ``address`` remove another one from etcd."""
+    async with _connect(config, address) as client:
+        member = next(member.id for member in await client.etcd_members() if member.hostname == hostname)
+        request = machine_pb2.EtcdRemoveMemberByIDRequest(member_id=member)
+        while True:
+            try:
+                await client._machine.EtcdRemoveMemberByID(request)
+                return
+            except GRPCError as error:
+                # etcd rejects the call until it has been connected to every member for five seconds.
+                if "unhealthy cluster" not in str(error.message):
+                    raise
+            await asyncio.sleep(0.1)
+
+
+async def wipe_ephemeral(config: str, address: str) -> None:
+    """Wipe a node's data. It keeps its configuration and rejoins."""
+    async with _connect(config, address) as client:
+        await client.reset(graceful=False, reboot=True, labels=("EPHEMERAL",))
+
+
+async def reset_node(config: str, address: str) -> None:
+    async with _connect(config, address) as client:
+        await client.reset(graceful=True, reboot=True)
+
+
+async def upgrade_talos(config: str, address: str, image: str) -> None:
+    async with _connect(config, address) as client:
+        await client.upgrade(image)
+
+
+async def installed_extensions(config: str, addresses: list[str]) -> list[tuple[str, ...]]:
+    async def of_node(address: str) -> tuple[str, ...]:
+        async with _connect(config, address) as client:
+            return await client.extensions()
+
+    return await asyncio.gather(*map(of_node, addresses))
+
+
+async def check_permissions(config: str) -> dict[str, bool | str]:
+    """Try two reads and a reboot. Return True for each call that succeeds, and otherwise its error code."""
+
+    async def attempt(call: Callable[[], Awaitable[object]]) -> bool | str:
+        try:
+            return bool(await call())
+        except TalosError as error:
+            return error.code.name
+
+    async with _connect(config) as client:
+        calls = {"version": client.version, "etcd_status": client.etcd_status, "reboot": client.reboot}
+        return {name: await attempt(call) for name, call in calls.items()}

@@ -1,0 +1,82 @@
+"""Import existing virtual machines into a stack without disturbing them."""
+
+import pytest
+
+from tests.e2e.support.rehearsal import Rehearsal, name_of
+from tests.e2e.support.small import small
+
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+
+DISRUPTIVE_EVENTS = {
+    "boot",
+    "reboot",
+    "power-off",
+    "installed",
+    "reset",
+    "wiped",
+    "deleted",
+    "etcd-bootstrap",
+    "etcd-left",
+}
+
+
+def delete_from_state(rehearsal: Rehearsal, *kinds: str) -> None:
+    """Delete resources and their dependents from the state, as if another tool had created them."""
+    resources = rehearsal.state()
+    for kind in kinds:
+        for urn in (resource["urn"] for resource in resources if resource["type"].endswith(f":{kind}")):
+            rehearsal.pulumi("state", "delete", "--force", "--target-dependents", "--yes", urn)
+
+
+def test_proxmox_vms_are_imported_unchanged(rehearsal: Rehearsal) -> None:
+    rehearsal.topology = small("proxmox")
+    rehearsal.save()
+    with rehearsal.living():
+        delete_from_state(rehearsal, "VmLegacy")
+        since = len(rehearsal.journal())
+        for node in rehearsal.topology["nodes"]:
+            node["adopt"] = True
+        worker, control_plane = rehearsal.node("small-worker"), rehearsal.node("small-controlplane")
+        worker["memory"], control_plane["bios"] = 8192, "seabios"
+        rehearsal.save()
+        output = rehearsal.pulumi("preview", "--non-interactive", fails=True)
+        assert "nodes[1].memory: 8192 is not what small-worker has: 4096; write what it has" in output
+        assert "nodes[0].bios: seabios is not what small-controlplane has: ovmf; write what it has" in output
+        worker["memory"] = 4096
+        del control_plane["bios"]
+        rehearsal.save()
+        output = rehearsal.up()
+        assert all(f"VmLegacy {node['name']} import" in output for node in rehearsal.topology["nodes"])
+        for node in rehearsal.topology["nodes"]:
+            del node["adopt"]
+        rehearsal.save()
+        assert rehearsal.steps() == {}
+        assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []
+        assert "VmLegacy small-worker" in {name_of(resource["urn"]) for resource in rehearsal.state()}
+        assert rehearsal.journal("violation") == []
+
+
+def test_openstack_server_is_imported_with_its_volume(rehearsal: Rehearsal) -> None:
+    rehearsal.topology = small("openstack")
+    worker = rehearsal.node("small-worker")
+    worker["volumes"] = {"data": {"size": 100}}
+    rehearsal.save()
+    with rehearsal.living():
+        ids = {name_of(resource["urn"]): resource.get("id") for resource in rehearsal.state()}
+        delete_from_state(rehearsal, "Instance", "Port", "Volume")
+        since = len(rehearsal.journal())
+        for node in rehearsal.topology["nodes"]:
+            node |= {"adopt": ids[f"Instance {node['name']}"], "port": ids[f"Port {node['name']}"]}
+        worker["volumes"] = {"data": {"size": 101, "adopt": ids["Volume small-worker-data"]}}
+        rehearsal.save()
+        output = rehearsal.pulumi("preview", "--non-interactive", fails=True)
+        assert "nodes[1].volumes.data.size: 101 is not what small-worker-data has: 100; write what it has" in output
+        worker["volumes"]["data"]["size"] = 100
+        rehearsal.save()
+        output = rehearsal.up()
+        assert all(f"{kind} small-worker-data import" in output for kind in ("Volume", "VolumeAttach"))
+        for part in (*rehearsal.topology["nodes"], worker["volumes"]["data"]):
+            del part["adopt"]
+        rehearsal.save()
+        assert rehearsal.steps() == {}
+        assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []

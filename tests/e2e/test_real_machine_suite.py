@@ -1,0 +1,130 @@
+"""The suite for real machines (tests/real), run against simulated ones. CI runs two of its steps."""
+
+import json
+import os
+import pty
+import re
+import subprocess
+import sys
+
+import pytest
+import yaml
+
+from talos_stacks.simulator.exec import entering
+from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
+from talos_stacks.simulator.run import FOREIGN, TRUST
+from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.real.settings import NODES
+from tests.real.steps import STEPS
+
+pytestmark = pytest.mark.stack
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    """Four simulated machines in maintenance mode."""
+    rehearsal = Rehearsal(tmp_path_factory.mktemp("machines"))
+    nodes = rehearsal.topology["nodes"]
+    nodes[:] = [{**node, "name": name} for node, name in zip(nodes, NODES, strict=False)]
+    rehearsal.save()
+    rehearsal.start()
+    yield rehearsal
+    rehearsal.down()
+
+
+def run_suite(lab, stdin=subprocess.DEVNULL, **variables):
+    """Run the suite in the lab's network. It gets nothing else from the lab but the CA of its Image Factory."""
+    topology, folder = lab.topology, lab.project.parent
+    *control_planes, worker = (node["address"] for node in topology["nodes"])
+    extra_keys = {key: topology[key] for key in ("imageFactory", "images")} | {"rollout": {"timeout": 90}}
+    (folder / "cluster.yaml").write_text(yaml.safe_dump(extra_keys))
+    environment = {
+        name: value for name, value in os.environ.items() if not name.lower().startswith(("real_", *FOREIGN))
+    }
+    environment |= dict.fromkeys(TRUST, str(lab.run.bundle)) | {
+        "REAL_CONTROL_PLANES": ",".join(control_planes),
+        "REAL_WORKER": worker,
+        "REAL_SUBNET": topology["network"]["nodes"],
+        "REAL_VIP": topology["network"]["vip"],
+        "REAL_INTERFACE": topology["network"]["interface"],
+        "REAL_INSTALL_DISK": json.dumps(topology["nodes"][0]["installDisk"]),
+        "REAL_TALOS": topology["versions"]["talos"],
+        "REAL_TALOS_UPGRADE": "v1.13.10",
+        "REAL_KUBERNETES": "v1.35.0",
+        "REAL_KUBERNETES_UPGRADE": "v1.36.2",
+        "REAL_CLUSTER": str(folder / "cluster.yaml"),
+        "REAL_PLUGIN": "fake",
+        "REAL_FOLDER": str(folder / "work"),
+    }
+    command = entering(lab.run, [sys.executable, "-m", "tests.real"])
+    return subprocess.run(
+        command, cwd=CHECKOUT, env=environment | variables, stdin=stdin, capture_output=True, text=True, check=False
+    )
+
+
+def run_on_terminal(lab, answer, **variables):
+    keyboard, terminal = pty.openpty()
+    try:
+        os.write(keyboard, f"{answer}\n".encode())
+        return run_suite(lab, terminal, **variables)
+    finally:
+        os.close(keyboard)
+        os.close(terminal)
+
+
+def passed_steps(result):
+    assert result.returncode == 0, result.stdout + result.stderr
+    return re.findall(r"^passed +(\S+) +\d+ s  ", result.stdout, re.MULTILINE)
+
+
+def test_nothing_changes_without_confirmation(lab):
+    unattended, declined = run_suite(lab), run_on_terminal(lab, "yes")
+    assert unattended.returncode == 2 and "set REAL_ERASE=yes" in unattended.stderr
+    assert declined.returncode == 2 and "Not confirmed" in declined.stderr
+    assert all(node["address"] in declined.stdout for node in lab.topology["nodes"])
+    assert lab.journal("configuration") == [] and not (lab.project.parent / "work").exists()
+
+
+def test_confirmed_run_stops_after_the_named_step(lab):
+    result = run_on_terminal(lab, "erase", REAL_UNTIL="first-up")
+    assert passed_steps(result) == ["first-up"]
+    assert "Talos provider plugin: the lab's fake" in result.stdout and "REAL_FROM=second-up" in result.stdout
+
+
+def test_new_run_rejects_configured_machines(lab):
+    result = run_suite(lab, REAL_ERASE="yes")
+    assert result.returncode == 2
+    assert all(f"{node['address']} is not in maintenance mode" in result.stderr for node in lab.topology["nodes"])
+
+
+def test_run_stops_at_the_first_failed_step(lab):
+    result = run_suite(lab, REAL_ERASE="yes", REAL_FROM="restore")  # There is no snapshot yet.
+    assert result.returncode == 1
+    assert re.findall(r"^(passed|FAILED) +(\S+)", result.stdout, re.MULTILINE) == [("FAILED", "restore")]
+    assert "REAL_FROM=restore" in result.stdout
+
+
+def assert_safe(lab):
+    # The suite violates these two invariants itself, when it wipes two control planes.
+    assert {entry["invariant"] for entry in lab.journal("violation")} <= {QUORUM, TWO_DOWN}
+    assert "PRIVATE KEY" not in (lab.project.parent / "work/commands.log").read_text()
+
+
+def test_resumed_run_passes_the_bad_flag_step(lab):
+    assert passed_steps(run_suite(lab, REAL_ERASE="yes", REAL_FROM="bad-flag", REAL_UNTIL="bad-flag")) == ["bad-flag"]
+    assert_safe(lab)
+
+
+def test_run_skips_recording_steps_by_default(lab):
+    result = run_suite(lab, REAL_ERASE="yes", REAL_FROM="record-healthy", REAL_UNTIL="record-healthy")
+    assert passed_steps(result) == [] and "REAL_RECORD is not set" in result.stdout
+
+
+@pytest.mark.exhaustive
+def test_complete_run_passes_and_records_no_secrets(lab, tmp_path):
+    result = run_suite(lab, REAL_ERASE="yes", REAL_RECORD=str(tmp_path))
+    assert passed_steps(result) == list(STEPS)
+    assert_safe(lab)
+    texts = {file.stem: file.read_text() for file in (tmp_path / "v1.13").iterdir()}
+    assert {"maintenance", "controlplane-healthy", "worker-healthy", "controlplane-quorum-lost"} <= texts.keys()
+    assert not [state for state, text in texts.items() if "LS0tLS1CRUdJTi" in text]  # A PEM block in base64.

@@ -1,0 +1,198 @@
+"""Neither successful nor failed updates show a secret or leave one behind. The tests run in order on one cluster."""
+
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from secrets import token_hex
+
+import pytest
+
+from talos_stacks.machinery.secrets import encoded
+from talos_stacks.simulator.plugins import real_plugins
+from tests.e2e.support.leaks import UNKNOWN_KEY, ProcessWatcher, leaks, leftover_files, secrets_of
+from tests.e2e.support.rehearsal import CHECKOUT, UP, Rehearsal
+from tests.migration.kubeadm.authorities import packed, pki
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.stack
+
+REGISTRY = """machine:
+  registries:
+    config:
+      registry.example:
+        auth: {{ username: lab, password: {{{{ secret("registryPassword") | tojson }}}} }}
+  env:
+    CHANGE: "{change}"
+"""
+VERBOSE = ("--logtostderr", "-v=9", *(() if real_plugins() else ("--logflow",)))
+"""The most verbose logging of Pulumi and this project's plugins. The real Talos plugin would log its inputs."""
+
+
+class WatchedStack:
+    """A rehearsal that records everything that could expose a secret."""
+
+    def __init__(self, folder: Path, processes: ProcessWatcher) -> None:
+        self.rehearsal = Rehearsal(folder)
+        self.temporary = folder / "tmp"
+        self._processes = processes
+        self._outputs: list[tuple[str, bytes]] = []
+        self.pki = pki()
+        self.token = f"{token_hex(3)}.{token_hex(8)}"
+        self.change(0)
+
+    def import_kubeadm_secrets(self, token: Path) -> None:
+        """Import the secrets of a kubeadm cluster, as an archive on standard input."""
+        token.write_text(self.token)
+        arguments = [sys.executable, "-m", "talos_stacks.cli", "kubeadm", "import", "-", "--token", str(token)]
+        command = self.rehearsal.inside(*arguments, "--project", str(self.rehearsal.project), "--stack", "lab")
+        result = subprocess.run(
+            command, cwd=CHECKOUT, input=packed(self.pki), capture_output=True, timeout=120, check=False
+        )
+        assert result.returncode == 0, result.stderr
+        self._outputs.append(("the output of the import", result.stdout + result.stderr))
+        self.rehearsal.topology["secrets"] = {"importFrom": "machineSecrets"}
+        self.rehearsal.save()
+
+    def change(self, number: int) -> None:
+        """Write the patch with the secret. A different number changes every node."""
+        self.rehearsal.patch("all/60-registry.yaml.j2", REGISTRY.format(change=number))
+
+    def pulumi(self, *arguments: str, fails: bool = False) -> str:
+        """Run Pulumi and record its output."""
+        output = self.rehearsal.pulumi(*arguments, fails=fails)
+        self._outputs.append((f"the output of `pulumi {' '.join(arguments)}`", output.encode()))
+        return output
+
+    def leaks(self) -> list[str]:
+        """Return every secret in an output, in a file, or in the arguments or environment of a process."""
+        folders = (self.rehearsal.run.folder, self.rehearsal.project, self.temporary)
+        exposed = [*self._outputs, *leftover_files(*folders), *self._processes.exposed()]
+        return leaks(secrets_of(self.rehearsal), exposed)
+
+
+@pytest.fixture(scope="module")
+def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[WatchedStack]:
+    folder = tmp_path_factory.mktemp("secrets")
+    (folder / "tmp").mkdir()
+    with pytest.MonkeyPatch.context() as patched, ProcessWatcher() as processes:
+        patched.setenv("TMPDIR", str(folder / "tmp"))
+        stack = WatchedStack(folder, processes)
+        stack.rehearsal.start()
+        try:
+            stack.import_kubeadm_secrets(tmp_path_factory.mktemp("token") / "token")
+            yield stack
+        finally:
+            stack.rehearsal.down()
+
+
+def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
+    watched.pulumi(*UP, "--diff", *VERBOSE)
+    watched.change(1)
+    output = watched.pulumi("preview", "--diff", "--non-interactive")
+    assert re.search(r"ConfigurationApply: \(update\)[^~]*machineConfigurationInput: \[secret\]", output)
+    watched.pulumi("preview", "--json", "--non-interactive")
+    watched.pulumi(*UP, *VERBOSE)
+    watched.pulumi("refresh", "--yes", "--skip-preview", "--diff", "--non-interactive", *VERBOSE)
+    for command in (["stack"], ["stack", "output"], ["stack", "output", "--json"], ["stack", "export"], ["config"]):
+        watched.pulumi(*command)
+    assert watched.leaks() == []
+
+
+def test_nodes_have_imported_secrets_and_workers_no_ca_key(watched: WatchedStack) -> None:
+    keys = [encoded(watched.pki[name]) for name in ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")]
+    for node, text in watched.rehearsal.configurations().items():
+        assert encoded(watched.pki["ca.crt"]) in text and f"token: {watched.token}" in text
+        assert [key in text for key in keys] == ["controlplane" in node] * len(keys)
+
+
+def test_leak_search_finds_secrets_in_show_secrets_output(watched: WatchedStack) -> None:
+    secrets = secrets_of(watched.rehearsal)
+    for command in (["stack", "export"], ["stack", "output", "--json"], ["config"]):
+        output = watched.rehearsal.pulumi(*command, "--show-secrets")
+        assert leaks(secrets, [("here", output.encode())])
+    exported = watched.rehearsal.pulumi("stack", "export", "--show-secrets").encode()
+    # The stack's configuration also has secrets that only the patches of other stacks use.
+    unused = {name for name in secrets.values() if re.fullmatch(r"talos-stacks:\w+", name)} - {
+        "talos-stacks:registryPassword"
+    }
+    names = set(secrets.values()) - {UNKNOWN_KEY, "the passphrase of the state"} - unused
+    assert {leak.removesuffix(" in here") for leak in leaks(secrets, [("here", exported)])} >= names
+    assert {name.rpartition(": ")[2] for name in names} >= {"key", "secret", "token", "secretboxEncryptionSecret"}
+
+
+def test_process_watcher_sees_arguments_and_environment() -> None:
+    marks = {b"in-the-arguments": "arguments", b"in-the-environment": "environment"}
+    with ProcessWatcher() as processes:
+        command = [sys.executable, "-c", "input()", "in-the-arguments"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, env={"MARK": "in-the-environment"}) as process:
+            eventually(lambda: len(leaks(marks, list(processes.exposed()))) == 2, what="both marks to be seen")
+            process.communicate(b"\n")
+
+
+def test_talos_rejects_a_config_that_holds_a_secret(watched: WatchedStack) -> None:
+    watched.rehearsal.topology["rollout"] = {"applyMode": "no_reboot", "timeout": 8}
+    watched.rehearsal.save()
+    watched.change(2)
+    output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
+    assert "can't be applied in immediate mode" in output
+    watched.change(1)
+
+
+def test_secret_of_the_wrong_type_is_reported_by_name(watched: WatchedStack) -> None:
+    watched.rehearsal.patch(
+        "all/61-faulty.yaml.j2", 'machine:\n  time:\n    bootTimeout: {{ secret("registryPassword") }}\n'
+    )
+    output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
+    (watched.rehearsal.project / "patches/all/61-faulty.yaml.j2").unlink()
+    assert re.search(r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the real value of a secret", output)
+    assert "give registryPassword a value of the form" in output and "Traceback" not in output
+
+
+def test_templates_that_inspect_or_misquote_a_secret_are_rejected(watched: WatchedStack) -> None:
+    lookup = "{{ {'x': 'fine'}[secret('registryPassword')] }}"
+    faulty = {
+        "worker/61-faulty.yaml.j2": f"machine:\n  sysctls:\n    vm.swappiness: {lookup}\n",
+        "controlplane/62-broken.yaml.j2": 'machine:\n  sysctls:\n    a: "{{ secret("registryPassword") }}: "b\n',
+    }
+    for path, text in faulty.items():
+        watched.rehearsal.patch(path, text)
+    output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
+    for path in faulty:
+        (watched.rehearsal.project / "patches" / path).unlink()
+    assert re.search(
+        r"patches/worker/61-faulty.yaml.j2:3 \(lab-.*looks into the value of a secret or changes it", output
+    )
+    assert "62-broken" in output and "Traceback" not in output
+
+
+def test_update_fails_on_an_unreachable_node(watched: WatchedStack) -> None:
+    watched.rehearsal.topology["rollout"] = {"timeout": 8}
+    watched.rehearsal.save()
+    watched.rehearsal.power("lab-controlplane-02", "off")
+    watched.rehearsal.patch("node/lab-controlplane-01/60-registry.yaml.j2", REGISTRY.format(change=3))
+    output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
+    watched.rehearsal.power("lab-controlplane-02", "on")
+    (error,) = {line.strip() for line in output.splitlines() if line.lstrip().startswith("error: before hook")}
+    assert re.search(r"waited \d+ s for ", error) and "127.0.10.12" in error
+
+
+def test_failed_updates_exposed_no_secret(watched: WatchedStack) -> None:
+    """Searches the recorded output of the four tests above, and of a rejected destroy."""
+    watched.pulumi("destroy", "--yes", "--skip-preview", "--non-interactive", "--diff", *VERBOSE, fails=True)
+    assert watched.leaks() == []
+
+
+def test_imported_secrets_can_be_removed_from_the_stack_config(watched: WatchedStack) -> None:
+    watched.pulumi("config", "rm", "machineSecrets")
+    assert not [name for name in watched.rehearsal.steps() if name.startswith("Secrets ")]
+    assert watched.leaks() == []
+
+
+def test_no_temporary_file_remains(watched: WatchedStack) -> None:
+    leftovers = [path.name for path in watched.temporary.iterdir()]
+    shutil.rmtree(watched.temporary, ignore_errors=True)
+    watched.temporary.mkdir()
+    assert leftovers == []

@@ -1,0 +1,107 @@
+"""Talos upgrades with kills, failing installers, rollbacks and manual changes."""
+
+import re
+import shlex
+from collections import Counter
+from collections.abc import Iterator
+
+import pytest
+
+from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.talosctl import reset, upgrade
+from tests.e2e.support.upgrades import (
+    assert_converged,
+    assert_upgrade_survives_kill,
+    cluster_on,
+    installations,
+    once_per_node,
+    set_talos_version,
+)
+
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
+    with cluster_on("v1.14.1", tmp_path_factory.mktemp("cluster")) as rehearsal:
+        yield rehearsal
+
+
+def current_and_next_version(cluster: Rehearsal) -> tuple[str, str]:
+    current = cluster.topology["versions"]["talos"]
+    minor, _, patch = current.rpartition(".")
+    return current, f"{minor}.{int(patch) + 1}"
+
+
+@pytest.mark.parametrize(("event", "count"), [("reboot", 4), ("boot", 2), ("reboot", 1)])
+def test_killed_upgrade_resumes_and_installs_each_node_once(cluster: Rehearsal, event: str, count: int) -> None:
+    _, version = current_and_next_version(cluster)
+    assert_upgrade_survives_kill(cluster, version, event, count)
+
+
+def test_failed_installer_stops_the_upgrade_and_a_retry_succeeds(cluster: Rehearsal) -> None:
+    old, new = current_and_next_version(cluster)
+    cluster.fault("lab-controlplane-02", "installer-fails", exit=6)
+    since = set_talos_version(cluster, new)
+    output = cluster.up(fails=True)
+    cluster.clear("lab-controlplane-02", "installer-fails")
+    assert "lab-controlplane-02 (127.0.10.12): the installer ended with exit code" in output
+    assert f"it runs {old} as before" in output
+    cluster.up()
+    assert installations(cluster, since) == once_per_node(new)
+    assert_converged(cluster)
+
+
+def test_rollback_is_reported_and_only_that_node_is_reinstalled(cluster: Rehearsal) -> None:
+    old, new = current_and_next_version(cluster)
+    cluster.fault("lab-worker-01", "rolls-back")
+    since = set_talos_version(cluster, new)
+    output = cluster.up(fails=True)
+    cluster.clear("lab-worker-01", "rolls-back")
+    assert f"lab-worker-01 (127.0.10.21): came back from its reboot with {old} again, not with {new}" in output
+    cluster.up()
+    assert installations(cluster, since) == once_per_node(new) + Counter({("lab-worker-01", new): 1})
+    assert_converged(cluster)
+
+
+def test_refresh_detects_manual_upgrade_and_reset_and_up_reverts_them(cluster: Rehearsal) -> None:
+    name, (version, manual_version) = "lab-worker-01", current_and_next_version(cluster)
+    image = next(entry["image"] for entry in reversed(cluster.journal("installed")) if entry["machine"] == name)
+    since = len(cluster.journal())
+    upgrade(cluster, name, image.replace(version, manual_version))
+    reset(cluster, "lab-worker-02")
+    after_reset = len(cluster.journal())
+    assert cluster.steps() == {}, "a preview must not query the nodes"
+    steps = cluster.steps("--refresh")
+    assert steps[f"Release {name}"] == "update"
+    replaced = {steps[f"{kind} lab-worker-02"] for kind in ("Release", "ConfigurationApply")}
+    assert replaced <= {"replace", "create-replacement"}
+    output = cluster.cli("diff", fails=True)
+    hint = re.search(r"worker-02: it is in maintenance mode, without a configuration: `pulumi (up [^`]*)`", output)
+    assert hint, output
+    cluster.pulumi(*shlex.split(hint[1]), "--yes", "--skip-preview", "--non-interactive")
+    entries = (
+        entry for entry in cluster.journal()[since:] if (entry["event"], entry["machine"]) == ("installed", name)
+    )
+    assert [entry["version"] for entry in entries] == [manual_version, version]
+    assert cluster.machines_with("configuration", after_reset) == ["lab-worker-02"]
+    assert_converged(cluster)
+
+
+def test_refresh_leaves_an_unreachable_node_unchanged(cluster: Rehearsal) -> None:
+    cluster.power("lab-worker-02", "off")
+    cluster.pulumi("refresh", "--yes", "--non-interactive")
+    steps = cluster.steps()
+    cluster.power("lab-worker-02", "on")
+    assert steps == {} and cluster.journal("violation") == []
+
+
+def test_canary_image_upgrades_only_its_node(cluster: Rehearsal) -> None:
+    _, newer = current_and_next_version(cluster)
+    cluster.topology["images"]["canary"] = cluster.topology["images"]["default"] | {"talos": newer}
+    cluster.node("lab-worker-01")["image"] = "canary"
+    cluster.save()
+    since = len(cluster.journal())
+    cluster.up()
+    assert installations(cluster, since) == Counter({("lab-worker-01", newer): 1})
+    assert_converged(cluster)
