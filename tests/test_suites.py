@@ -2,8 +2,8 @@
 
 import re
 
-from tests.suites import FAST, INTEGRATION, KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
 from tests.checkout import ROOT
+from tests.suites import FAST, INTEGRATION, KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
 
 
 def ids_in(folder):

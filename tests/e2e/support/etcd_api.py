@@ -4,9 +4,9 @@ import base64
 from pathlib import Path
 from typing import Any, TypedDict
 
+from talos_stacks.simulator.machine.etcd_client import Gateway, text
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import Pair, client_context
-from talos_stacks.simulator.machine.etcd_client import Gateway, text
 from tests.e2e.support.runner import is_stopped, signal_ready
 
 CANARIES_BEFORE_READY = 100

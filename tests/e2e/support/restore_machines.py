@@ -1,6 +1,6 @@
 """``restore_machines.py STATE``: bring the lab's machines to where an exported Pulumi state says they are.
 
-Run it inside a lab. It registers the schematics, applies each recorded machine config and bootstraps etcd, without Pulumi.
+Run it inside a lab. It registers the schematics, applies each machine config and bootstraps etcd, without Pulumi.
 """
 
 import asyncio
