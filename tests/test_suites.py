@@ -26,5 +26,6 @@ def test_no_test_is_in_a_file_that_its_suite_skips():
 
 def test_fast_suite_covers_every_tested_package_the_contract_and_whole_stacks():
     packages = {path.parent.name for path in ROOT.glob("talos_stacks/*/__init__.py")} | {"components", "tools"}
-    suites = {name: set(map(suite_of, ids_in(ROOT / "tests" / name))) for name in (*packages, "contract", "e2e")}
+    folders = packages - {"deprecated"} | {"compatibility", "contract", "e2e"}  # tests/compatibility covers deprecated.
+    suites = {name: set(map(suite_of, ids_in(ROOT / "tests" / name))) for name in folders}
     assert [name for name in suites if "fast" not in suites[name]] == []

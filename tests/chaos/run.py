@@ -1,7 +1,7 @@
-"""``up`` without the engine: the program's own gates and the project's own provider, in the order of a real run.
+"""An update without Pulumi: the program's hooks and the provider's operations, called in the order of a real update.
 
-An engine adds its state, its plugins and seconds of processor time, which hundreds of runs can go without. Kubernetes
-stays in its version here.
+Pulumi adds its state, its plugins and seconds of CPU time, which hundreds of updates can do without. This module does
+not upgrade Kubernetes.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
 from talos_stacks.lifecycle.node_removal.run import end
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.provider import refresh as refreshing
+from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.talos_upgrade.run import bring
 from talos_stacks.lifecycle.talos_upgrade.spec import Release
 from talos_stacks.machineconfig import make_plan
@@ -37,123 +37,128 @@ from talos_stacks.machinery import Bundle, client_certificate, generate_configur
 from talos_stacks.machinery.secrets import encoded
 from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
 from talos_stacks.topology import Node
-from tests.e2e.support.nodes import marks
+from tests.e2e.support.kubernetes_api import leftovers_on
 
-Known = dict[str, dict[str, str]]
+State = dict[str, dict[str, str]]
 
 
 @dataclass(frozen=True)
-class Given:
-    """What a run begins with. ``record`` is a file that has by node what was done, as the engine's state does."""
+class Inputs:
+    """The inputs of an update. ``state_file`` records the finished steps of each node, as Pulumi's state does."""
 
     cluster: Mapping[str, Any]
     patches: Path
     bundle: Bundle
-    record: Path
+    state_file: Path
 
 
-class Up:
-    """One run. What fails stops the machines after it, and is raised at the end."""
+class Update:
+    """One update. A failure stops the nodes after it, and is raised at the end."""
 
-    def __init__(self, given: Given) -> None:
-        """Make every configuration, and ask nobody yet."""
-        plan = make_plan(given.cluster, patches=given.patches)
+    def __init__(self, inputs: Inputs) -> None:
+        plan = make_plan(inputs.cluster, patches=inputs.patches)
         self._topology = topology = plan.topology
-        self._texts = {
-            node.name: generate_configuration(arguments(topology, node, plan.patches[node.name], given.bundle))
+        self._configs = {
+            node.name: generate_configuration(arguments(topology, node, plan.patches[node.name], inputs.bundle))
             for node in topology.nodes
         }
-        admin = client_certificate(given.bundle.os)
+        admin = client_certificate(inputs.bundle.os)
         self._identity = {
-            "caCertificate": encoded(given.bundle.os.crt),
+            "caCertificate": encoded(inputs.bundle.os.crt),
             "clientCertificate": encoded(admin.crt),
             "clientKey": encoded(admin.key),
         }
-        self._credentials = Credentials(*(pem.encode() for pem in (given.bundle.os.crt, admin.crt, admin.key)))
-        self._file = given.record
-        self._record: Known = json.loads(given.record.read_text()) if given.record.exists() else {}
-        leaving = [node for node in topology.retiring if node.is_controlplane and node.name in self._record]
-        self._planes = (*topology.controlplanes, *leaving)
+        self._credentials = Credentials(*(pem.encode() for pem in (inputs.bundle.os.crt, admin.crt, admin.key)))
+        self._state_file = inputs.state_file
+        self._state: State = json.loads(inputs.state_file.read_text()) if inputs.state_file.exists() else {}
+        leaving = [node for node in topology.retiring if node.is_controlplane and node.name in self._state]
+        self._control_planes = (*topology.controlplanes, *leaving)
         schematics = {name: schematic.id for name, schematic in plan.schematics.items()}
-        planes = control_plane_inputs(self._planes)
-        self._ways = {
-            node.name: Release.of(way_of(topology, node, schematics[node.name], planes)) for node in topology.nodes
+        control_planes = control_plane_inputs(self._control_planes)
+        self._installations = {
+            node.name: Release.of(way_of(topology, node, schematics[node.name], control_planes))
+            for node in topology.nodes
         }
         self._rollout = Rollout(topology, schematics, pulumi.Output.from_input(self._credentials), leaving)
 
     async def adopt(self) -> None:
-        """Put on record that everything is as it is wanted."""
+        """Record every node as up to date."""
         for node in self._topology.nodes:
-            self._record[node.name] = {"address": str(node.address), "role": node.role, **self._wanted(node)}
-        self._keep()
+            self._state[node.name] = {"address": str(node.address), "role": node.role, **self._desired(node)}
+        self._save_state()
 
     async def run(self, replaced: str = "") -> None:
-        """Bring every machine to what is wanted; ``replaced`` leaves first, and joins again."""
+        """Update every node. The node ``replaced`` is removed first, and then rejoins."""
         if replaced:
-            await self._end(replaced)
+            await self._remove_node(replaced)
         for role in (self._topology.controlplanes, self._topology.workers):
-            done = await asyncio.gather(*map(self._bring, role), return_exceptions=True)
-            for problem in filter(None, done):
-                raise problem
-        for name in [name for name in self._record if name not in self._texts]:
-            await self._end(name)
+            results = await asyncio.gather(*map(self._update_node, role), return_exceptions=True)
+            for error in filter(None, results):
+                raise error
+        for name in [name for name in self._state if name not in self._configs]:
+            await self._remove_node(name)
 
-    def _wanted(self, node: Node) -> dict[str, str]:
-        way, text = self._ways[node.name], self._texts[node.name]
-        return {"release": f"{way.version} {way.schematic}", "text": hashlib.sha256(text.encode()).hexdigest()}
+    def _desired(self, node: Node) -> dict[str, str]:
+        installation, config = self._installations[node.name], self._configs[node.name]
+        return {
+            "release": f"{installation.version} {installation.schematic}",
+            "text": hashlib.sha256(config.encode()).hexdigest(),
+        }
 
-    async def _bring(self, node: Node) -> None:
-        if node.name not in self._record:
-            self._record[node.name] = {"address": str(node.address), "role": node.role}
-            self._keep()
-        upgraded = partial(bring, self._ways[node.name], self._credentials, pulumi.log.info)
-        await self._step(node, "release", self._rollout.release_gates, lambda new: upgraded(adopt=new))
-        told = pulumi.ResourceHook("told", _nothing)
-        await self._step(node, "text", self._rollout.configuration_gates(told), lambda _: self._apply(node))
+    async def _update_node(self, node: Node) -> None:
+        if node.name not in self._state:
+            self._state[node.name] = {"address": str(node.address), "role": node.role}
+            self._save_state()
+        upgrade = partial(bring, self._installations[node.name], self._credentials, pulumi.log.info)
+        await self._step(node, "release", self._rollout.release_gates, lambda is_new: upgrade(adopt=is_new))
+        report_impact = pulumi.ResourceHook("report impact", _ignore)
+        await self._step(node, "text", self._rollout.configuration_gates(report_impact), lambda _: self._apply(node))
 
-    async def _step(self, node: Node, what: str, gates: Any, work: Callable[[bool], Awaitable[object]]) -> None:
-        """Take one resource's step between its gates, as the engine does; none where the record has it."""
-        wanted, new = self._wanted(node)[what], what not in self._record[node.name]
-        if self._record[node.name].get(what) == wanted:
+    async def _step(self, node: Node, key: str, gates: Any, operation: Callable[[bool], Awaitable[object]]) -> None:
+        """Create or update one resource between its hooks, as Pulumi does, unless the state has it already."""
+        desired, is_new = self._desired(node)[key], key not in self._state[node.name]
+        if self._state[node.name].get(key) == desired:
             return
-        before, after = (gates.before_create, gates.after_create) if new else (gates.before_update, gates.after_update)
-        args = SimpleNamespace(name=node.name, new_inputs={"machineConfigurationInput": self._texts[node.name]})
+        before, after = (
+            (gates.before_create, gates.after_create) if is_new else (gates.before_update, gates.after_update)
+        )
+        args = SimpleNamespace(name=node.name, new_inputs={"machineConfigurationInput": self._configs[node.name]})
         for hook in before:
             await hook(args)
         try:
-            await work(new)
+            await operation(is_new)
         except Exception:
             for hook in gates.on_error:
                 await hook(args)
             raise
-        self._record[node.name][what] = wanted
-        self._keep()
+        self._state[node.name][key] = desired
+        self._save_state()
         for hook in after:
             await hook(args)
 
     async def _apply(self, node: Node) -> None:
-        """Do what the Talos provider does."""
-        patience = f"{self._topology.rollout.timeout}s"
+        """Apply a node's config with the fake Talos provider."""
+        timeout = f"{self._topology.rollout.timeout}s"
         inputs = {
             "node": str(node.address),
             "clientConfiguration": self._identity,
-            "machineConfigurationInput": self._texts[node.name],
-            "timeouts": dict.fromkeys(("create", "update", "delete"), patience),
+            "machineConfigurationInput": self._configs[node.name],
+            "timeouts": dict.fromkeys(("create", "update", "delete"), timeout),
         }
         resource = ConfigurationApply()
         await resource.create(await resource.plan(None, inputs), inputs)
 
-    async def _end(self, name: str) -> None:
+    async def _remove_node(self, name: str) -> None:
         await end(self._membership(name), self._credentials, pulumi.log.info)
-        del self._record[name]
-        self._keep()
+        del self._state[name]
+        self._save_state()
 
     def _membership(self, name: str) -> Membership:
-        known, rollout = self._record[name], self._topology.rollout
+        entry, rollout = self._state[name], self._topology.rollout
         return Membership(
-            Machine(name, known["address"]),
-            known["role"] == "controlplane",
-            tuple(map(Machine.of, self._planes)),
+            Machine(name, entry["address"]),
+            entry["role"] == "controlplane",
+            tuple(map(Machine.of, self._control_planes)),
             timeout=float(rollout.timeout),
             drain_timeout=float(rollout.drain.timeout),
             go_on_undrained=False,
@@ -161,54 +166,55 @@ class Up:
             reboot=True,
         )
 
-    def _keep(self) -> None:
-        unfinished = self._file.with_suffix(".new")
-        unfinished.write_text(json.dumps(self._record))
-        unfinished.replace(self._file)
+    def _save_state(self) -> None:
+        temporary = self._state_file.with_suffix(".new")
+        temporary.write_text(json.dumps(self._state))
+        temporary.replace(self._state_file)
 
-    async def look(self) -> None:
-        """Raise AssertionError with what a refresh would find, and what was left behind in Kubernetes."""
-        found = [f"{name} is still on record" for name in self._record if name not in self._texts]
+    async def verify(self) -> None:
+        """Raise AssertionError for any drift that a refresh would find, and for leftovers on the Nodes."""
+        problems = [f"{name} is still in the state" for name in self._state if name not in self._configs]
         async with Patience(timeout=self._topology.rollout.timeout).fleet(self._credentials) as fleet:
             for differences in await asyncio.gather(*(self._differences(fleet, node) for node in self._topology.nodes)):
-                found += differences
-            planes = [Machine.of(plane) for plane in self._planes]
-            api = await ready_api(fleet, planes, planes[0], Patience(timeout=30))
-            there = {node.name: marks(node) for node in await nodes.nodes(api)}
-        found += [f"the Node {name}: {left}" for name, left in there.items() if left]
-        found += [f"there is a Node {name} too much or too few" for name in there.keys() ^ self._texts.keys()]
-        assert not found, "\n".join(found)
+                problems += differences
+            control_planes = [Machine.of(node) for node in self._control_planes]
+            api = await ready_api(fleet, control_planes, control_planes[0], Patience(timeout=30))
+            leftovers = {node.name: leftovers_on(node) for node in await nodes.nodes(api)}
+        problems += [f"Node {name}: {items}" for name, items in leftovers.items() if items]
+        problems += [f"Node {name} is missing or unexpected" for name in leftovers.keys() ^ self._configs.keys()]
+        assert not problems, "\n".join(problems)
 
     async def _differences(self, fleet: Fleet, node: Node) -> list[str]:
-        name, way = node.name, self._ways[node.name]
-        runs = await refreshing.release(way.machine, self._credentials)
-        ended = await refreshing.membership(self._membership(name), self._credentials)
+        name, installation = node.name, self._installations[node.name]
+        installed = await refresh.release(installation.machine, self._credentials)
+        membership_drift = await refresh.membership(self._membership(name), self._credentials)
         running = await (await fleet.client(node)).machine_configuration()
-        wanted = {"version": way.version, "schematic": way.schematic}
-        changed = effects_of(running, self._texts[name], 14)
-        return [f"{name}: {each}" for each in (runs if runs != wanted else {}, ended, *changed) if each]
+        desired = {"version": installation.version, "schematic": installation.schematic}
+        changed = effects_of(running, self._configs[name], 14)
+        return [
+            f"{name}: {difference}"
+            for difference in (installed if installed != desired else {}, membership_drift, *changed)
+            if difference
+        ]
 
 
-async def _nothing(_: object) -> None:
-    """Say nothing."""
+async def _ignore(_: object) -> None:
+    """Take the place of the hook that logs the impact of a change."""
 
 
-def adopt(given: Given) -> None:
-    """Put on record that everything is as it is wanted."""
-    asyncio.run(_begin(given, lambda run: run.adopt()))
+def adopt(inputs: Inputs) -> None:
+    asyncio.run(_with_update(inputs, lambda update: update.adopt()))
 
 
-def up(given: Given, replaced: str = "") -> None:
-    """Bring every machine to what is wanted; ``replaced`` leaves first, and joins again."""
-    asyncio.run(_begin(given, lambda run: run.run(replaced)))
+def up(inputs: Inputs, replaced: str = "") -> None:
+    asyncio.run(_with_update(inputs, lambda update: update.update(replaced)))
 
 
-def look(given: Given) -> None:
-    """Raise AssertionError where anything is not as it is wanted."""
-    asyncio.run(_begin(given, lambda run: run.look()))
+def verify(inputs: Inputs) -> None:
+    asyncio.run(_with_update(inputs, lambda update: update.verify()))
 
 
-async def _begin(given: Given, work: Callable[[Up], Awaitable[None]]) -> None:
-    # The SDK registers the hooks with an engine, and complains of each that there is none.
+async def _with_update(inputs: Inputs, operation: Callable[[Update], Awaitable[None]]) -> None:
+    # The SDK tries to register each hook with Pulumi, and would log an error for each.
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)
-    await work(Up(given))
+    await operation(Update(inputs))
