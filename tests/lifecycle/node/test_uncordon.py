@@ -105,8 +105,8 @@ async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluste
 
 async def test_simulated_talos_retries_its_own_uncordon(cluster, monkeypatch):
     marked = {"metadata": {"annotations": {"talos.dev/cordoned": "true"}}}
-    monkeypatch.setattr(drain, "_node", AsyncMock(return_value=marked))
-    monkeypatch.setattr(drain, "_mark", AsyncMock(side_effect=[False, True]))
+    monkeypatch.setattr(drain, "_get_node", AsyncMock(return_value=marked))
+    monkeypatch.setattr(drain, "_set_cordoned", AsyncMock(side_effect=[False, True]))
     worker = TalosUpgrade(cluster, "w1")
     await drain.uncordon(worker.machine.session)
     assert worker.count("uncordoned") == 1
