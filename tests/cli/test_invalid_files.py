@@ -68,12 +68,13 @@ def test_permission_error_is_a_finding_of_its_stack(checkout: Path, run: Run, mo
         ("name: talos-stacks\nname: again\n", "Pulumi.yaml:2: is not valid YAML: duplicate key name\n"),
         ("name: [\n", "Pulumi.yaml:1: is not valid YAML: did not find expected node content\n"),
         (
-            "name: other\nruntime: { name: go }\n",
-            "Pulumi.yaml:1: the project's name must be talos-stacks, which is the prefix of the stack files' keys\n"
+            "name: ''\nruntime: { name: go }\n",
+            "Pulumi.yaml:1: the project has no name; add `name: talos-stacks`\n"
             "  Pulumi.yaml:2: the project's runtime must be python\n",
         ),
         ("name: talos-stacks\n", "Pulumi.yaml: the project's runtime must be python\n"),
         ("name: talos-stacks\nruntime: python\n", ""),
+        ("name: other\nruntime: python\n", ""),
     ],
 )
 def test_invalid_project_file_is_rejected(text: str, message: str, checkout: Path, run: Run) -> None:
