@@ -207,7 +207,7 @@ def adopt(inputs: Inputs) -> None:
 
 
 def up(inputs: Inputs, replaced: str = "") -> None:
-    asyncio.run(_with_update(inputs, lambda update: update.update(replaced)))
+    asyncio.run(_with_update(inputs, lambda update: update.run(replaced)))
 
 
 def verify(inputs: Inputs) -> None:

@@ -75,16 +75,6 @@ def test_adding_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
     assert cluster.machines_with("configuration", since) == ["lab-worker-03"]
 
 
-def test_renaming_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
-    node = cluster.topology["nodes"][-1]
-    old, node["name"] = node["name"], "lab-worker-renamed"
-    cluster.save()
-    touched = {name.split()[1] for name in resource_steps(cluster)}
-    node["name"] = old
-    cluster.save()
-    assert touched == {"lab-worker-03", "lab-worker-renamed"}
-
-
 def test_retiring_a_worker_changes_only_that_worker(cluster: Rehearsal) -> None:
     cluster.topology["nodes"][-1]["retire"] = True
     cluster.save()
@@ -96,35 +86,6 @@ def test_retiring_a_worker_changes_only_that_worker(cluster: Rehearsal) -> None:
     assert len(cluster.journal("configuration")) == before
     cluster.topology["nodes"].pop()
     cluster.save()
-
-
-def test_reordering_control_planes_changes_neither_bootstrap_nor_configs(cluster: Rehearsal) -> None:
-    nodes = cluster.topology["nodes"]
-    cluster.topology["nodes"] = [nodes[1], nodes[0], *nodes[2:]]
-    cluster.save()
-    steps = cluster.steps()
-    cluster.topology["nodes"] = nodes
-    cluster.save()
-    assert "Bootstrap bootstrap" not in steps
-    assert not [name for name in steps if name.startswith("ConfigurationApply")]
-
-
-def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) -> None:
-    nodes, before = cluster.topology["nodes"], urns(cluster)
-    cluster.topology["nodes"] = [nodes[0], *nodes[4:]]
-    cluster.save()
-    configured = len(cluster.journal("configuration"))
-    output = cluster.up(fails=True)
-    cluster.topology["nodes"] = nodes
-    cluster.save()
-    assert (
-        "lab-controlplane-02 (127.0.10.12) and lab-controlplane-03 (127.0.10.13) are missing, but are 2 of the 3"
-        in output
-    )
-    assert "lab-worker-01 (127.0.10.21) is missing, but is a worker of this cluster" in output
-    assert "nothing was changed" in output and "Traceback" not in output
-    assert urns(cluster) == before
-    assert len(cluster.journal("configuration")) == configured
 
 
 def test_pulumi_destroy_is_blocked_and_destroy_command_resets_nodes(cluster: Rehearsal) -> None:

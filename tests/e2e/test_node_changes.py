@@ -63,6 +63,45 @@ def assert_converged(cluster: Rehearsal) -> None:
     assert cluster.steps() == {}
 
 
+def test_renaming_a_node_changes_only_that_node(cluster: Rehearsal) -> None:
+    node = cluster.topology["nodes"][-1]
+    old, node["name"] = node["name"], "lab-worker-renamed"
+    cluster.save()
+    touched = {name.split()[1] for name in cluster.steps() if "Stack" not in name}
+    node["name"] = old
+    cluster.save()
+    assert touched == {"lab-worker-02", "lab-worker-renamed"}
+
+
+def test_reordering_control_planes_changes_neither_bootstrap_nor_configs(cluster: Rehearsal) -> None:
+    nodes = cluster.topology["nodes"]
+    cluster.topology["nodes"] = [nodes[1], nodes[0], *nodes[2:]]
+    cluster.save()
+    steps = cluster.steps()
+    cluster.topology["nodes"] = nodes
+    cluster.save()
+    assert "Bootstrap bootstrap" not in steps
+    assert not [name for name in steps if name.startswith("ConfigurationApply")]
+
+
+def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) -> None:
+    nodes, before = cluster.topology["nodes"], [resource["urn"] for resource in cluster.state()]
+    cluster.topology["nodes"] = [nodes[0], *nodes[4:]]
+    cluster.save()
+    configured = len(cluster.journal("configuration"))
+    output = cluster.up(fails=True)
+    cluster.topology["nodes"] = nodes
+    cluster.save()
+    assert (
+        "lab-controlplane-02 (127.0.10.12) and lab-controlplane-03 (127.0.10.13) are missing, but are 2 of the 3"
+        in output
+    )
+    assert "lab-worker-01 (127.0.10.21) is missing, but is a worker of this cluster" in output
+    assert "nothing was changed" in output and "Traceback" not in output
+    assert [resource["urn"] for resource in cluster.state()] == before
+    assert len(cluster.journal("configuration")) == configured
+
+
 def test_control_planes_and_worker_join_running_cluster(cluster: Rehearsal) -> None:
     cluster.topology["nodes"] += map(new_node, ("lab-controlplane-04", "lab-controlplane-05", "lab-worker-03"))
     cluster.save()
