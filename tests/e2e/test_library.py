@@ -7,6 +7,7 @@ import sys
 import pytest
 import yaml
 
+from talos_stacks.pulumi_state import reveal
 from tests.checkout import ROOT
 from tests.e2e.support.rehearsal import Rehearsal
 
@@ -50,9 +51,12 @@ def test_example_labels_workers_once_cluster_is_healthy(rehearsal: Rehearsal) ->
     assert state["talos:cluster/kubeconfig:Kubeconfig"]["urn"] in label["dependencies"]
     assert "client-key-data" not in json.dumps(state)
 
-    # The program does not export the kubeconfig, so the command has to find the cluster in the state.
+    options = ("--project", str(rehearsal.project), "--stack", "lab", "--out", str(rehearsal.project / "export"))
+    rehearsal.command(sys.executable, "-m", "talos_stacks.cli", "export", *options)
+    assert (rehearsal.project / "export/talosconfig").is_file()
+
+    (revealed,) = (resource for resource in rehearsal.state(show_secrets=True) if resource["urn"] == cluster["urn"])
     kubeconfig = rehearsal.project / "kubeconfig"
-    command = ("export", "kubeconfig", "--project", str(rehearsal.project), "--stack", "lab", "--out", str(kubeconfig))
-    rehearsal.command(sys.executable, "-m", "talos_stacks.cli", *command)
+    kubeconfig.write_text(reveal(revealed["outputs"])["kubeconfig"])
     node = rehearsal.command(sys.executable, "-c", READ_NODE, rehearsal.outputs()["endpoint"], str(kubeconfig))
     assert "node-role.kubernetes.io/worker" in json.loads(node)["metadata"]["labels"]
