@@ -78,7 +78,7 @@ class Configuration(TalosUpgrade):
 
     async def converge(self) -> None:
         """Do what the next update does, whose health gate first waits for the node."""
-        await until(partial(at_rest, self.machine), "it is back")
+        await until(partial(at_rest, self.machine), "the node to recover")
         self.release = replace(self.release, timeout=LONG)
         if has_config(self, self.version):
             await let_pods_come(self.release, self.lab.credentials(), Patience())
@@ -102,7 +102,7 @@ async def recover(lab: Lab, name: str) -> None:
     lab.faults.clear(name)
     machine = lab.named(name)
     try:
-        await until(partial(at_rest, machine), "it is well", within=4)
+        await until(partial(at_rest, machine), "the node to recover", within=4)
     except AssertionError:
         await machine.power_off()
         await machine.power_on()

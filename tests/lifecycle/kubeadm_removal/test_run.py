@@ -62,7 +62,7 @@ async def rejoin(lab: Lab, name: str) -> None:
     await machine.power_on()
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
     await lab.apply(machine, lab.configuration(name, "controlplane", vip=True))
-    await until(lambda: len(lab.events("etcd-voting", name)) > voting, "its vote")
+    await until(lambda: len(lab.events("etcd-voting", name)) > voting, "the etcd member to vote")
 
 
 async def test_members_are_read_without_the_talos_api(cluster: Lab) -> None:
@@ -161,7 +161,7 @@ async def test_removal_is_blocked_while_another_member_is_down(cluster: Lab) -> 
         await depart(removal(cluster, "cp2", timeout=6.0), credentials(cluster), messages.append)
     assert not any("power it off" in line for line in messages)
     await cluster.named("cp1").power_on()
-    await until(lambda: (cluster.named("cp1").describe()["etcd"] or {}).get("healthy"), "its etcd")
+    await until(lambda: (cluster.named("cp1").describe()["etcd"] or {}).get("healthy"), "etcd to be healthy")
 
 
 async def test_removal_waits_for_the_successors_node(cluster: Lab) -> None:

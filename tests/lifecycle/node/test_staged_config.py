@@ -19,6 +19,7 @@ from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
+from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
 from tests.simulator.machine.lab import Lab, at_rest, until
 
@@ -62,7 +63,7 @@ async def test_next_update_removes_cordon_of_interrupted_update(cluster: Lab) ->
     task.cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await task
-    await until(lambda: upgrade.count("kubelet-joined"), "it is back")
+    await until(lambda: upgrade.count("kubelet-joined"), "the node to recover")
     assert "unschedulable" in await upgrade.leftovers()
     assert await let_pods_come(upgrade.release, upgrade.lab.credentials(), Patience())
     assert await upgrade.leftovers() == []
@@ -104,25 +105,25 @@ async def test_config_that_breaks_the_node_still_reaches_the_state(cluster: Lab)
     gate = asyncio.create_task(run_before_hook(upgrade, changed(upgrade, "wrong")))
     with cluster.clock.held():
         await until(
-            lambda: upgrade.machine.session and upgrade.machine.session.stage == "rebooting", "its upgrade down"
+            lambda: upgrade.machine.session and upgrade.machine.session.stage == "rebooting", "the rebooting stage"
         )
         cluster.faults.set("w1", "hangs", stage=1)
     await gate
     assert has_config(upgrade, "wrong") and not at_rest(upgrade.machine) and await upgrade.leftovers() == []
     cluster.faults.clear("w1")
-    await until(lambda: at_rest(upgrade.machine), "it is back")
+    await until(lambda: at_rest(upgrade.machine), "the node to recover")
 
 
 async def test_previously_ready_node_must_become_ready_again(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
-    await until(lambda: upgrade.machine.session and not status.unmet(upgrade.machine.session), "it is ready")
+    await until(lambda: upgrade.machine.session and not status.unmet(upgrade.machine.session), "the node to be ready")
     with monkeypatch.context() as patch:
         patch.setattr("talos_stacks.simulator.machine.services.kubelet.servers", lambda _: [])  # like a bad proxy
         after_hook = await run_before_hook(upgrade, changed(upgrade, "cut-off"), timeout=10)
         expected = r"for the node to be running and ready; last seen: the machine stage is running \(nodeReady"
-        with pytest.raises(NotReady, match=expected):
+        with stuck_on("nodeReady"), pytest.raises(NotReady, match=expected):
             await after_hook()
-    await until(lambda: upgrade.count("kubelet-joined"), "it is back")
+    await until(lambda: upgrade.count("kubelet-joined"), "the node to recover")
 
 
 async def test_next_update_waits_for_pending_reboot_and_uncordons(
@@ -134,14 +135,14 @@ async def test_next_update_waits_for_pending_reboot_and_uncordons(
     task = asyncio.create_task(configure(upgrade.release, text, upgrade.lab.credentials(), upgrade.messages.append))
     with cluster.clock.held():
         await until(
-            lambda: upgrade.machine.session and upgrade.machine.session.stage == "rebooting", "its upgrade down"
+            lambda: upgrade.machine.session and upgrade.machine.session.stage == "rebooting", "the rebooting stage"
         )
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
         again = asyncio.create_task(run_before_hook(upgrade, text))
         await until(
-            lambda: again.done() or any("to come back from its reboot" in line for line in messages), "the gate"
+            lambda: again.done() or any("the node to finish rebooting" in line for line in messages), "the gate"
         )
     await again
     assert has_config(upgrade, "four") and upgrade.count("reboot") == 1

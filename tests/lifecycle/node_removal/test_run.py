@@ -90,9 +90,9 @@ class Removal:
         voting = len(self.lab.events("etcd-voting", self.name))
         role = "controlplane" if self.membership.is_control_plane else "worker"
         await self.lab.apply(self.machine, self.lab.configuration(self.name, role, vip=True))
-        await until(lambda: len(self.lab.events("kubelet-joined", self.name)) > joined, "its Node")
+        await until(lambda: len(self.lab.events("kubelet-joined", self.name)) > joined, "the Node to register")
         if self.membership.is_control_plane:
-            await until(lambda: len(self.lab.events("etcd-voting", self.name)) > voting, "its vote")
+            await until(lambda: len(self.lab.events("etcd-voting", self.name)) > voting, "the etcd member to vote")
 
 
 @pytest.mark.parametrize(("name", "order"), [("w1", ["reset"]), ("cp3", ["reset", "etcd-left"])])
@@ -200,11 +200,11 @@ async def test_renamed_machine_only_loses_its_old_node(cluster: Lab) -> None:
     joined = len(cluster.events("kubelet-joined", "w1"))
     named = cluster.configuration("w1", "worker", vip=True).replace("hostname: w1", "hostname: w2")
     await cluster.apply(removal.machine, named)
-    await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined, "its second Node")
+    await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined, "the new Node to register")
     await end_name(removal.membership, removal.lab.credentials(), removal.messages.append)
     assert not await removal.has_node() and not removal.events("reset") and not removal.events("reboot")
     await cluster.apply(removal.machine, cluster.configuration("w1", "worker", vip=True))
-    await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined + 1, "its Node")
+    await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined + 1, "the Node to register")
 
 
 async def test_dead_worker_is_reported_and_its_node_deleted(cluster: Lab) -> None:

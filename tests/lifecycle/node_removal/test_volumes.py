@@ -39,7 +39,7 @@ async def test_volumes_under_var_are_wiped_with_ephemeral(
     monkeypatch.setenv(DESTROY, "1")
     machine = await lab.in_maintenance("cp1", 11, platform="nocloud", talos_version=version)
     await lab.apply(machine, "---\n".join([lab.configuration("cp1"), *map(PARTITION.format, partitions)]))
-    await until(lambda: lab.answers(machine), "its API")
+    await until(lambda: lab.answers(machine), "the Talos API")
     data = machine.directory / "etcd"
     data.mkdir(exist_ok=True)
     node = Machine("cp1", machine.hardware.address)

@@ -149,7 +149,7 @@ async def test_unattended_install_config_disables_staging(cluster: Lab) -> None:
     machine = await cluster.in_maintenance("w2", 22, platform="nocloud", talos_version="v1.14.1")
     configuration = cluster.configuration("w2", "worker", "machine: {install: {$patch: delete}}\n", vip=True)
     await cluster.apply(machine, f"{configuration}---\n{UNATTENDED}")
-    await until(lambda: machine.session and machine.session.kubelet.joined, "its Node")
+    await until(lambda: machine.session and machine.session.kubelet.joined, "the Node to register")
     upgrade = TalosUpgrade(cluster, "w2", staged=True)
     image = upgrade.release.image.replace(upgrade.version, "v1.14.2")
     upgrade.version, upgrade.release = "v1.14.2", replace(upgrade.release, version="v1.14.2", image=image)

@@ -174,7 +174,7 @@ async def test_refresh_detects_upgrade_interrupted_after_the_reboot(cluster: Lab
         return changed({**target, **await ReleaseResource().read(target, Call(cluster.credentials, print))}, target)
 
     await upgrade.interrupt_at("reboot")
-    await until(lambda: upgrade.count("kubelet-joined"), "it to be back")
+    await until(lambda: upgrade.count("kubelet-joined"), "the node to recover")
     assert await differs() == ["unfinished"]
     await upgrade.run()
     assert await differs() == []
@@ -282,7 +282,7 @@ async def test_control_plane_is_not_installed_while_another_is_down(cluster: Lab
     assert (upgrade.count("installed"), upgrade.count("reboot")) == (0, 0), "a power failure would boot an installation"
     assert await upgrade.leftovers() == []
     await other.power_on()
-    await until(lambda: other.session and other.session.etcd and other.session.etcd.healthy, "cp3 is back")
+    await until(lambda: other.session and other.session.etcd and other.session.etcd.healthy, "cp3 to recover")
 
 
 async def test_installed_node_stays_uncordoned_until_quorum_allows_reboot(cluster: Lab) -> None:
@@ -296,7 +296,7 @@ async def test_installed_node_stays_uncordoned_until_quorum_allows_reboot(cluste
         await again.run()
     assert "unschedulable" not in await upgrade.leftovers() and not upgrade.count("reboot")
     await other.power_on()
-    await until(lambda: other.session and other.session.etcd and other.session.etcd.healthy, "cp3 is back")
+    await until(lambda: other.session and other.session.etcd and other.session.etcd.healthy, "cp3 to recover")
     await upgrade.run()
     assert (upgrade.count("installed"), upgrade.count("reboot")) == (1, 1)
 
@@ -331,7 +331,7 @@ async def test_preinstalled_node_joins_first_and_is_upgraded_later(
     assert changed(live, {"version": upgrade.version, "schematic": SCHEMATIC}) == ["version"]
     assert any("joins with v1.13.1, which is already on its disk" in line for line in upgrade.messages)
     await cluster.apply(upgrade.machine, cluster.configuration("used", "worker", vip=True))
-    await until(lambda: upgrade.count("kubelet-joined"), "its Node")
+    await until(lambda: upgrade.count("kubelet-joined"), "the Node to register")
     await upgrade.run()
     assert upgrade.machine.version == upgrade.version
 
