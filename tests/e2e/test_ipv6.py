@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.e2e.support.kubernetes_api import node_addresses
-from tests.e2e.support.with_addresses import Rehearsal
+from tests.e2e.support.rehearsal import Rehearsal
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]

@@ -106,7 +106,7 @@ def test_recover_unlocks_the_stack_after_a_kill(stored: Rehearsal) -> None:
 
 
 @pytest.mark.parametrize(
-    "how",
+    "damage",
     [
         "deleted",
         *(pytest.param(damage, marks=pytest.mark.exhaustive) for damage in ("truncated", "missing-resources")),
