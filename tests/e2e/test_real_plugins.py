@@ -42,7 +42,7 @@ def with_every_key(lab: Rehearsal) -> None:
 
 def with_alternative_keys(lab: Rehearsal) -> None:
     with_every_key(lab)
-    instead = every_key.given(lab.topology["platform"]["kind"], "instead")
+    instead = every_key.section(lab.topology["platform"]["kind"], "instead")
     lab.topology |= instead.get("platform.applicationCredential") or instead["platform.privateNetwork"]
 
 

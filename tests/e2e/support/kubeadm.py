@@ -16,8 +16,8 @@ from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal
 
 MAX_API_GAP = 30.0
 """Seconds that the Kubernetes API may be unavailable, even while its address moves from keepalived to Talos."""
-_POWER_OFF_REQUEST = re.compile(r"(\S+) \([0-9.]+\): it can go now: switch it off")
-_KEEPALIVED_REQUEST = re.compile(r"waiting for keepalived to let \S+ go")
+_POWER_OFF_REQUEST = re.compile(r"(\S+) \([0-9.]+\): ready for shutdown: ")
+_KEEPALIVED_REQUEST = re.compile(r"waiting for keepalived to release ")
 
 
 def cluster_configuration() -> Json:
