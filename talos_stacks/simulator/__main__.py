@@ -1,14 +1,14 @@
-"""``python -m talos_stacks.simulator``."""
+"""Entry point of ``talos-stacks-lab``."""
 
 import sys
 
-from talos_stacks.pulumi_cli import entrypoint as entry
+from talos_stacks.pulumi_cli import entrypoint
 
 if sys.platform == "win32":
-    sys.exit("the lab needs Linux or macOS; on Windows use WSL 2. The program itself runs here.")
+    sys.exit("the lab needs Linux or macOS; on Windows, use WSL 2. Real stacks do not need the lab.")
 
 
-def _load() -> entry.Command:
+def _load() -> entrypoint.Command:
     from talos_stacks.simulator.cli import main
 
     return main
@@ -16,7 +16,7 @@ def _load() -> entry.Command:
 
 def main() -> int:
     """Run ``talos-stacks-lab`` and return its exit code."""
-    return entry.run(_load)
+    return entrypoint.run(_load)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The lab's own certificate authority: made at every start, trusted through SSL_CERT_FILE, gone with the lab."""
+"""The lab's CA, which is created at every start and trusted through SSL_CERT_FILE."""
 
 import ssl
 from pathlib import Path
@@ -8,17 +8,18 @@ from talos_stacks.simulator.machine.pki import new_authority
 
 
 def issue(folder: Path, *hosts: str) -> tuple[Path, Path]:
-    """Make a CA and a server certificate for ``hosts``; return (bundle to trust, certificate with its key).
+    """Create a CA and a server certificate for ``hosts``. Return the paths of the CA bundle and the certificate.
 
-    The bundle holds the lab's CA before what this machine trusts anyway. The CA's key is never written.
+    The bundle has the lab's CA, followed by the system's CAs. The certificate file includes its key. The CA's key is
+    never written.
     """
-    authority = new_authority("talos-stacks lab")
-    pair = authority.issue("image factory", [SERVER], hosts=hosts)
+    ca = new_authority("talos-stacks lab")
+    pair = ca.issue("image factory", [SERVER], hosts=hosts)
     server = folder / "factory.pem"
     server.touch(mode=0o600)
     server.write_bytes(pair.key + pair.crt)
     bundle = folder / "ca.pem"
-    bundle.write_bytes(authority.crt + _system_bundle())
+    bundle.write_bytes(ca.crt + _system_bundle())
     return bundle, server
 
 

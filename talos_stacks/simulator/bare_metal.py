@@ -1,6 +1,6 @@
-"""Bare-metal machines, which are there before anything runs: what a stack file says of their hardware, and no more.
+"""Derive simulated bare-metal hardware from the stack file.
 
-The disks of a machine are those that its node names, the network ports those that its bond is made of.
+A machine has exactly the disks that its node lists, and the network ports that are members of its bond.
 """
 
 import uuid
@@ -17,14 +17,14 @@ _DISK_KEYS = {
     "model": "model",
     "type": "type",
 }
-_DATA_DISK = 4 * 1024**4
-"""Bytes of a disk that Talos is not installed on."""
+_DATA_DISK_SIZE = 4 * 1024**4
+"""The size of a data disk, in bytes."""
 
 
 def machine(node: Mapping[str, Any], platform: Mapping[str, Any], talos: str, architecture: str) -> dict[str, Any]:
-    """Return a node's machine as the world makes it; ``platform`` is the stack's, ``talos`` the version it boots.
+    """Return the hardware description of a node. ``platform`` is the stack's, and ``talos`` is the version to boot.
 
-    Without an ``architecture`` it has the processors that most machines have.
+    An empty ``architecture`` selects the default.
     """
     name = str(node["name"])
     digest = uuid.uuid5(uuid.NAMESPACE_DNS, name)
@@ -43,19 +43,21 @@ def machine(node: Mapping[str, Any], platform: Mapping[str, Any], talos: str, ar
 
 
 def _disks(node: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """The disk that Talos is to be installed on, then the others: a machine boots from the first one."""
-    named, install = mapping(node.get("disks")), node.get("installDisk")
-    system = _disk(mapping(named.get(install) if isinstance(install, str) else install))
+    """Yield the install disk first, because a machine boots from its first disk, and then the data disks."""
+    disks, install = mapping(node.get("disks")), node.get("installDisk")
+    system = _disk(mapping(disks.get(install) if isinstance(install, str) else install))
     if system:
         yield system
-    for index, (name, raw) in enumerate(named.items()):
+    for index, (name, raw) in enumerate(disks.items()):
         disk = _disk(mapping(raw))
         if disk and name != install:
-            yield {"name": _kernel_name(disk, index), "size": _DATA_DISK, **disk}
+            yield {"name": _kernel_name(disk, index), "size": _DATA_DISK_SIZE, **disk}
 
 
 def _disk(raw: Mapping[str, Any]) -> dict[str, Any]:
-    return {ours: str(raw[key]).replace("*", "0") for key, ours in _DISK_KEYS.items() if isinstance(raw.get(key), str)}
+    return {
+        field: str(raw[key]).replace("*", "0") for key, field in _DISK_KEYS.items() if isinstance(raw.get(key), str)
+    }
 
 
 def _kernel_name(disk: Mapping[str, Any], index: int) -> str:

@@ -1,4 +1,4 @@
-"""Bringing a stack up in its lab: check it, start its world, run the program, and say what comes next."""
+"""Rehearse a stack: validate it, start its lab, run ``pulumi up`` and print the next steps."""
 
 import subprocess
 import sys
@@ -8,53 +8,52 @@ from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.recover import holders_in
 from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_cli.statefiles import StateFiles
-from talos_stacks.simulator import control, lifecycle, report
-from talos_stacks.simulator import html_summary as summing_up
+from talos_stacks.simulator import control, html_summary, lifecycle, report
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.exec import execute
-from talos_stacks.simulator.lifecycle import Say
+from talos_stacks.simulator.lifecycle import Log
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
 
 
-def up(run: Run, stack: StackFile, say: Say, snapshot: str = "") -> int:
-    """Return the exit code of ``pulumi up``. A second one waits for the first, then finds the cluster there.
+def up(run: Run, stack: StackFile, log: Log, snapshot: str = "") -> int:
+    """Rehearse a stack and return the exit code of ``pulumi up``. Concurrent calls run one after the other.
 
-    ``snapshot`` is a file that a new lab's etcd starts from.
+    ``snapshot`` is the path of an etcd snapshot that a new lab's cluster is restored from.
 
-    Raises LabError when the lab cannot hold the stack or the stack has findings; nothing was started then.
+    Raises LabError, before starting anything, if the stack has findings or cannot be simulated.
     """
     lifecycle.check_platform(stack)
-    summing_up.path_of(stack).unlink(missing_ok=True)  # of an earlier run, which says nothing of this one
-    for each in stack.layers:
-        check(each)
-    with hold(run.lock("up"), lambda: say(f"==> waiting: another command brings {run.stack} up")):
-        began = time.monotonic()
-        lifecycle.start(run, stack, say, snapshot)
-        subject = summing_up.Subject.of(stack)
-        for each in stack.layers:
-            say(f"==> pulumi up --stack {each.name}   ({time.monotonic() - began:.1f} s)")
-            pulumi = [sys.executable, "-m", "talos_stacks.pulumi_cli"] if each.has_door else ["pulumi"]
-            if code := execute(run, [*pulumi, "up", "--yes", "--skip-preview", "--stack", each.name]):
+    html_summary.path_of(stack).unlink(missing_ok=True)  # an old report could be mistaken for this rehearsal's
+    for layer in stack.layers:
+        check(layer)
+    with hold(run.lock("up"), lambda: log(f"==> waiting for another rehearsal of {run.stack}")):
+        started = time.monotonic()
+        lifecycle.start(run, stack, log, snapshot)
+        inputs = html_summary.Subject.of(stack)
+        for layer in stack.layers:
+            log(f"==> pulumi up --stack {layer.name}   ({time.monotonic() - started:.1f} s)")
+            pulumi = [sys.executable, "-m", "talos_stacks.pulumi_cli"] if layer.has_door else ["pulumi"]
+            if code := execute(run, [*pulumi, "up", "--yes", "--skip-preview", "--stack", layer.name]):
                 break
-        took = time.monotonic() - began
+        seconds = time.monotonic() - started
         try:
-            page = summing_up.write(run, stack, subject, took, failed=bool(code))
+            page = html_summary.write(run, stack, inputs, seconds, failed=bool(code))
             if not code:
                 report.write_credentials(run)
-                say(report.summary(run, took, page))
+                log(report.summary(run, seconds, page))
                 return 0
         except (control.ControlError, OSError):
-            if lifecycle.alive(run):
+            if lifecycle.is_running(run):
                 raise
-        say(f"\n{what_next(run)}")
+        log(f"\n{failure_hint(run)}")
     return code or 1
 
 
 def check(stack: StackFile) -> None:
-    """Show what ``talos-stacks check`` says of a stack; raises LabError when it finds anything.
+    """Run ``talos-stacks check`` on a stack, and raise LabError if it reports findings.
 
-    A process of its own: the lab knows nothing of the program's rooms. Secrets may be missing: the lab makes them up.
+    A subprocess keeps the simulator independent of the program. Secrets may be unset, since the lab generates them.
     """
     command = [sys.executable, "-P", "-m", "talos_stacks.cli", "check", "--without-secrets"]
     command += ["--project", str(stack.path.parent), "--stack", stack.name]
@@ -62,27 +61,30 @@ def check(stack: StackFile) -> None:
         raise LabError("nothing was started")
 
 
-def what_next(run: Run) -> str:
-    """Say what there is to look at, and to do, after a run that failed."""
-    if not lifecycle.alive(run):
-        return f"The lab of {run.stack} was ended in the meantime."
-    here = f"The lab stays up: `make lab-status STACK={run.stack}` shows its machines, {run.journal} their events."
-    again = f"Again: make rehearse STACK={run.stack}"
-    return "\n".join([here, cure(run), again] if was_killed(run) else [here, again])
+def failure_hint(run: Run) -> str:
+    """Return how to investigate and retry a failed rehearsal."""
+    if not lifecycle.is_running(run):
+        return "The lab was stopped during the rehearsal."
+    status = (
+        f"The lab is still running: `make lab-status STACK={run.stack}` shows its machines,"
+        f" and {run.journal} has their events."
+    )
+    retry = f"To retry: make rehearse STACK={run.stack}"
+    return "\n".join([status, recovery_hint(run), retry] if was_killed(run) else [status, retry])
 
 
 def was_killed(run: Run) -> bool:
-    """Tell whether an engine died in the middle of a run: the next one fails until the stack is recovered."""
+    """Return whether Pulumi was killed during an update. The next update fails until the stack is recovered."""
     files = StateFiles(run.backend, run.stack, project_name(run.project))
     holders = holders_in("\n".join(files.locks()))
-    if any(holder.alive() for holder in holders):  # it is still running
+    if any(holder.alive() for holder in holders):  # the update is still running
         return False
     return bool(holders or files.unreadable() or files.pending())
 
 
-def cure(run: Run) -> str:
-    """Say what makes the stack ready again."""
+def recovery_hint(run: Run) -> str:
+    """Return how to recover the stack after Pulumi was killed."""
     return (
-        f"A run of {run.stack} was killed before it was done. Before the next one:\n"
+        f"An update of {run.stack} was interrupted. Recover the stack before the next one:\n"
         f"  .venv/bin/talos-stacks-lab run {run.stack} -- make recover STACK={run.stack}"
     )

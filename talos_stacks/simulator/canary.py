@@ -1,6 +1,7 @@
-"""``python -m talos_stacks.simulator.canary KUBECONFIG``: what a restored cluster knows of the one before; run inside of its lab.
+"""Print proof that a restored cluster has the snapshot's data.
 
-Every snapshot of a Kubernetes cluster has the namespace kube-system, whose uid no other cluster has.
+Run ``python -m talos_stacks.simulator.canary KUBECONFIG`` inside the lab. Every Kubernetes snapshot contains the
+kube-system namespace, and its UID is unique to the cluster.
 """
 
 import asyncio
@@ -12,18 +13,18 @@ from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.simulator.machine.http import ask
 
 
-async def canary(kubeconfig: str) -> str:
-    """Return it as a line, with what else is there. Raises OSError and TimeoutError."""
+async def describe_restored_data(kubeconfig: str) -> str:
+    """Return one line with kube-system's UID and all namespaces. Raises OSError or TimeoutError."""
     server = next(line.split()[-1] for line in kubeconfig.splitlines() if line.strip().startswith("server:"))
     url, context = urlsplit(server), Identity.of(kubeconfig).context()
-    answer = await ask(str(url.hostname), url.port or 443, context, "/api/v1/namespaces")
-    found = {each["metadata"]["name"]: each["metadata"] for each in answer.json()["items"]}
-    system = found["kube-system"]
+    response = await ask(str(url.hostname), url.port or 443, context, "/api/v1/namespaces")
+    namespaces = {item["metadata"]["name"]: item["metadata"] for item in response.json()["items"]}
+    system = namespaces["kube-system"]
     return (
-        f"canary: the namespace kube-system was made at {system['creationTimestamp']} and has the uid {system['uid']},"
-        f" as in the cluster of the snapshot; namespaces: {', '.join(sorted(found))}"
+        f"canary: the namespace kube-system was created at {system['creationTimestamp']} and has the uid"
+        f" {system['uid']}, as in the snapshot's cluster; namespaces: {', '.join(sorted(namespaces))}"
     )
 
 
 if __name__ == "__main__":
-    sys.stdout.write(f"{asyncio.run(canary(Path(sys.argv[1]).read_text()))}\n")
+    sys.stdout.write(f"{asyncio.run(describe_restored_data(Path(sys.argv[1]).read_text()))}\n")

@@ -1,5 +1,5 @@
-"""What the lab says when it cannot do its work."""
+"""The lab's error type."""
 
 
 class LabError(Exception):
-    """Something the lab cannot do; the text says what to do instead."""
+    """A lab operation failed. The message is shown to the user and includes a fix."""

@@ -1,4 +1,4 @@
-"""Running a command inside a lab, as if it had been typed there."""
+"""Run a command inside a lab."""
 
 import subprocess
 import sys
@@ -12,21 +12,21 @@ from talos_stacks.simulator.stackfile import read
 
 
 def entering(run: Run, command: Sequence[str]) -> list[str]:
-    """Return the command line that runs another one inside, in the environment of the run.
+    """Return a command line that runs ``command`` in the lab's namespace.
 
-    Where the stack's network has a door, the command is outside of it.
+    If the stack reaches its nodes through gateway port forwards, the command runs in the external network instead.
     """
     settings = run.settings()
     if not settings.get("sealed"):
         return list(command)
-    place = str(settings["pid"])
+    target = str(settings["pid"])
     if "outside" in settings and read(run.stack, Path(settings["root"])).has_door:
-        place += f":{settings['outside']}"
-    return [sys.executable, "-P", "-m", "talos_stacks.simulator.namespace", place, *command]
+        target += f":{settings['outside']}"
+    return [sys.executable, "-P", "-m", "talos_stacks.simulator.namespace", target, *command]
 
 
 def execute(run: Run, command: list[str]) -> int:
-    """Run ``command`` inside and return its exit code."""
+    """Run a command in the lab's namespace and environment, and return its exit code."""
     try:
         process = subprocess.Popen(entering(run, command), env=run.environment())
     except OSError as error:

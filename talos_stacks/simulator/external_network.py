@@ -1,7 +1,7 @@
-"""The world outside of a stack's network, for a stack whose machines are reached through a gateway.
+"""The simulated Internet, for stacks that reach their nodes through a gateway.
 
-It is a second sealed namespace beside that of the lab. In it nothing answers but what is led in from here: the services
-that everybody reaches, and ports of the gateway that are open.
+It is a second isolated network namespace. Only forwarded ports are reachable there: those of public services, and the
+gateway's open port forwards.
 """
 
 import contextlib
@@ -13,45 +13,45 @@ from talos_stacks.simulator import loopback
 from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.namespace import CLONE_NEWNET, call
 
-_OWN = "/proc/self/ns/net"
+_OWN_NETWORK = "/proc/self/ns/net"
 
 
-def begin() -> int:
-    """Make the namespace, and return a handle of it. This single-threaded process stays where it is."""
-    with _back_again():
+def create_namespace() -> int:
+    """Create the namespace without entering it, and return its file descriptor. The process must have one thread."""
+    with _restore_network():
         call("unshare", CLONE_NEWNET)
         loopback.up()
         loopback.every_address_is_local()
-        return os.open(_OWN, os.O_RDONLY)
+        return os.open(_OWN_NETWORK, os.O_RDONLY)
 
 
-class Outside:
-    """Owns what answers there."""
+class ExternalNetwork:
+    """Forwards ports from the external network to addresses in the lab."""
 
     def __init__(self, network: int) -> None:
-        """Let nothing in yet; ``network`` is the handle."""
+        """``network`` is the namespace's file descriptor."""
         self._network = network
-        self._led: dict[tuple[str, int], LoadBalancer] = {}
+        self._forwards: dict[tuple[str, int], LoadBalancer] = {}
 
-    async def lead(self, address: str, port: int, to: str, to_port: int) -> None:
-        """Take connections to an address there to another one of the lab; raises OSError where that is taken."""
-        with _back_again():
+    async def forward(self, address: str, port: int, target: str, target_port: int) -> None:
+        """Forward an external address and port into the lab. Raises OSError if the port is in use."""
+        with _restore_network():
             call("setns", self._network, CLONE_NEWNET)
             listener = socket.create_server((address, port))
-        self._led[address, port] = way = LoadBalancer([to], to_port)
-        await way.accept_from(listener)
+        self._forwards[address, port] = proxy = LoadBalancer([target], target_port)
+        await proxy.accept_from(listener)
 
-    def shut(self, address: str, port: int) -> None:
-        """Take none any more, and cut those that there are."""
-        self._led.pop((address, port)).close()
+    def close(self, address: str, port: int) -> None:
+        """Close a forwarded port and drop its connections."""
+        self._forwards.pop((address, port)).close()
 
 
 @contextlib.contextmanager
-def _back_again() -> Iterator[None]:
-    """Return to the network of now afterwards. The block must not wait: the thread's other tasks would be elsewhere."""
-    here = os.open(_OWN, os.O_RDONLY)
+def _restore_network() -> Iterator[None]:
+    """Restore the network namespace on exit. Never await in the block: other tasks would run in the wrong one."""
+    original = os.open(_OWN_NETWORK, os.O_RDONLY)
     try:
         yield
     finally:
-        call("setns", here, CLONE_NEWNET)
-        os.close(here)
+        call("setns", original, CLONE_NEWNET)
+        os.close(original)

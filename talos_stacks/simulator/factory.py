@@ -1,6 +1,6 @@
-"""The lab's Image Factory: the same addresses, ids and refusals as the real one, and images without an inside.
+"""A fake Image Factory with the real one's URLs, schematic ids and errors. Its images are only file headers.
 
-It owns the schematics it was given since it started; an image of any other schematic is not found.
+It serves images only for schematics that were uploaded since it started.
 """
 
 import json
@@ -18,26 +18,26 @@ from talos_stacks.simulator.images import image
 from talos_stacks.simulator.registry import NEWEST, OLDEST, Registry, version_of
 from talos_stacks.simulator.schematic import OFFICIAL, SchematicError, canonical, identity
 
-LARGEST = 1 << 20
-"""Bytes of a schematic."""
+_MAX_SCHEMATIC_SIZE = 1 << 20
+"""The size limit of a schematic, in bytes."""
 
 _INDEX = "application/vnd.oci.image.index.v1+json"
 
-Answer = tuple[HTTPStatus, str, bytes]
-Record = Callable[..., None]
+Response = tuple[HTTPStatus, str, bytes]
+Recorder = Callable[..., None]
 
 
 class Factory:
-    """What the factory knows and answers, without a socket."""
+    """The Image Factory's request handling, independent of HTTP."""
 
-    def __init__(self, record: Record = lambda *_, **__: None, registry: Registry | None = None) -> None:
-        """``record(event, **fields)`` is told of every schematic and image; ``registry`` has its installers."""
+    def __init__(self, record: Recorder = lambda *_, **__: None, registry: Registry | None = None) -> None:
+        """``record(event, **fields)`` is called for every schematic and image. ``registry`` has the installers."""
         self._registry = registry or Registry()
         self._schematics = self._registry.schematics
         self._record = record
 
-    def post(self, path: str, body: bytes) -> Answer:
-        """Take a schematic and answer its id."""
+    def post(self, path: str, body: bytes) -> Response:
+        """Store a schematic and return its id."""
         if path != "/schematics":
             return _text(HTTPStatus.NOT_FOUND, "404 page not found")
         try:
@@ -50,8 +50,8 @@ class Factory:
         self._record("schematic", id=name)
         return _json({"id": name}, HTTPStatus.CREATED)
 
-    def get(self, path: str) -> Answer:
-        """Answer an image, a schematic, or one of the lists."""
+    def get(self, path: str) -> Response:
+        """Serve an image, a schematic, an installer manifest or a listing."""
         parts = path.strip("/").split("/")
         match parts:
             case ["image", schematic, version, name]:
@@ -68,15 +68,15 @@ class Factory:
                 return _text(HTTPStatus.OK, "")
         return _text(HTTPStatus.NOT_FOUND, "404 page not found")
 
-    def _manifest(self, installer: str) -> Answer:
-        """Answer what a registry says of an installer image: whether it is there."""
-        if why := self._registry.missing(installer):
-            error = {"code": "MANIFEST_UNKNOWN", "message": why}
+    def _manifest(self, installer: str) -> Response:
+        """Respond as an OCI registry does, depending on whether the installer image exists."""
+        if reason := self._registry.missing(installer):
+            error = {"code": "MANIFEST_UNKNOWN", "message": reason}
             return _json({"errors": [error]}, HTTPStatus.NOT_FOUND)
         index = {"schemaVersion": 2, "mediaType": _INDEX, "manifests": []}
         return HTTPStatus.OK, _INDEX, json.dumps(index).encode()
 
-    def _image(self, schematic: str, version: str, name: str) -> Answer:
+    def _image(self, schematic: str, version: str, name: str) -> Response:
         if schematic not in self._schematics:
             return _text(HTTPStatus.NOT_FOUND, f"schematic ID {schematic!r} not found")
         if not version_of(version):
@@ -89,39 +89,38 @@ class Factory:
 
 
 class Handler(BaseHTTPRequestHandler):
-    """HTTP around a factory."""
+    """Serves a Factory over HTTP."""
 
     protocol_version = "HTTP/1.1"
     timeout = 60
 
     def __init__(self, factory: Factory, *arguments: Any) -> None:
-        """Answer one connection for ``factory``."""
         self.factory = factory
         super().__init__(*arguments)
 
     def do_GET(self) -> None:
-        """Answer with a body."""
-        self._answer(self.factory.get(urlsplit(self.path).path))
+        """Send the headers and the body."""
+        self._send(self.factory.get(urlsplit(self.path).path))
 
     def do_HEAD(self) -> None:
-        """Answer with the headers alone."""
-        self._answer(self.factory.get(urlsplit(self.path).path), body=False)
+        """Send only the headers."""
+        self._send(self.factory.get(urlsplit(self.path).path), body=False)
 
     def do_POST(self) -> None:
-        """Take a schematic."""
+        """Receive a schematic."""
         length = int(self.headers.get("Content-Length") or 0)
-        if length > LARGEST:
+        if length > _MAX_SCHEMATIC_SIZE:
             self.close_connection = True
-            return self._answer(_text(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "too large"))
-        return self._answer(self.factory.post(urlsplit(self.path).path, self.rfile.read(length)))
+            return self._send(_text(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "too large"))
+        return self._send(self.factory.post(urlsplit(self.path).path, self.rfile.read(length)))
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Say nothing: the journal has it."""
+        """Suppress the access log, because the journal records the requests."""
 
-    def _answer(self, answer: Answer, body: bool = True) -> None:
-        status, kind, content = answer
+    def _send(self, response: Response, body: bool = True) -> None:
+        status, content_type, content = response
         self.send_response(status)
-        self.send_header("Content-Type", kind)
+        self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(content)))
         self.end_headers()
         if body:
@@ -129,16 +128,16 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Server(ThreadingHTTPServer):
-    """Serves in threads of its own, without a word about clients that go away or do not trust it."""
+    """A threaded HTTP server."""
 
     daemon_threads = True
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Say nothing: the client knows."""
+        """Ignore clients that disconnect or reject the certificate. They report the error themselves."""
 
 
 def serve(factory: Factory, host: str, port: int, certificate: Path | None) -> Server:
-    """Listen at ``host``:``port`` in threads of its own, with TLS unless there is no certificate; close it to stop."""
+    """Start serving in background threads, with TLS if there is a certificate. Close the server to stop."""
     server = Server((host, port), partial(Handler, factory))
     if certificate:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -148,9 +147,9 @@ def serve(factory: Factory, host: str, port: int, certificate: Path | None) -> S
     return server
 
 
-def _json(value: Any, status: HTTPStatus = HTTPStatus.OK) -> Answer:
+def _json(value: Any, status: HTTPStatus = HTTPStatus.OK) -> Response:
     return status, "application/json", json.dumps(value).encode()
 
 
-def _text(status: HTTPStatus, text: str) -> Answer:
+def _text(status: HTTPStatus, text: str) -> Response:
     return status, "text/plain; charset=utf-8", f"{text}\n".encode()

@@ -1,143 +1,154 @@
-"""Faults that can be switched on for one machine while the lab runs."""
+"""Fault injection: the faults that can be injected into a machine of a running lab."""
 
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from talos_stacks.findings import join_names
+
 
 @dataclass(frozen=True)
 class Parameter:
-    """One number that a fault takes."""
+    """A numeric argument of a fault."""
 
     default: float
-    means: str
-    """What it may be, as a sentence goes on after "must be"."""
-    fits: Callable[[float], bool]
+    description: str
+    """The valid values, as text that completes "must be"."""
+    is_valid: Callable[[float], bool]
 
 
-EVERY = Parameter(3, "a whole number, 1 or more: every so many calls one is lost", lambda n: n >= 1 and n == int(n))
-ANSWER = Parameter(0, "0, to lose a call before it is carried out, or 1, to lose the answer", lambda n: n in (0, 1))
-NEVER_BELOW_0 = "a number of simulated seconds, 0 or more"
-SKEW = Parameter(3600, "a number of seconds, below 0 where the clock is behind", lambda _: True)
+EVERY = Parameter(3, "a whole number, 1 or more (every nth call is dropped)", lambda n: n >= 1 and n == int(n))
+ANSWER = Parameter(0, "0 (drop the request) or 1 (drop the response)", lambda n: n in (0, 1))
+_DURATION = "a number of simulated seconds, 0 or more"
+SKEW = Parameter(3600, "a number of seconds, negative if the clock is behind", lambda _: True)
 EXIT = Parameter(7, "the installer's exit code, a whole number from 1 to 255", lambda n: n in range(1, 256))
 STAGE = Parameter(
     8, "1 (booting), 2 (installing), 5 (rebooting), 7 (resetting) or 8 (upgrading)", lambda n: n in (1, 2, 5, 7, 8)
 )
-STALLS = Parameter(
-    0.5, "the part of every second, above 0 and at most 1, in which it stands still", lambda n: 0 < n <= 1
-)
+STALLS = Parameter(0.5, "the fraction of each second that etcd is paused, above 0 and at most 1", lambda n: 0 < n <= 1)
 
 KINDS: Mapping[str, Mapping[str, Parameter]] = {
-    "refuse": {},  # the machine API takes no connection
-    "drop": {"every": EVERY, "answer": ANSWER},  # calls lose their connection
-    "delay": {"seconds": Parameter(5, NEVER_BELOW_0, lambda n: n >= 0)},  # every call waits before it is carried out
-    "reboot-late": {"seconds": Parameter(120, NEVER_BELOW_0, lambda n: n >= 0)},  # the next boots take longer
-    "never-back": {},  # the next reboot does not come back
-    "full-disk": {},  # nothing can be written to the system disk
-    "clock-skew": {"seconds": SKEW},  # its clock is ahead and not synchronised
-    "image-missing": {},  # no image can be pulled
-    "registry-unreachable": {},  # no registry answers; Talos retries a pull for 20 minutes
-    "installer-fails": {"exit": EXIT},  # an installer stops before it has changed anything
-    "rolls-back": {},  # a version that was just installed does not boot, and the one before comes back
-    "hangs": {"stage": STAGE},  # it comes to this stage and no further
-    "budget-at-zero": {},  # a pod runs on it that a disruption budget lets nobody evict
-    "etcd-lost": {},  # the next boots find no data of etcd
-    "etcd-behind": {},  # its etcd does not catch up, and stays a learner
-    "etcd-slow": {"stalls": STALLS},  # its etcd stands still for a part of every second
-    "keepalived-off": {},  # somebody has stopped keepalived on this machine of kubeadm's
-    "token-expired": {},  # the bootstrap token of kubeadm's cluster has expired
+    "refuse": {},  # the Talos API refuses connections
+    "drop": {"every": EVERY, "answer": ANSWER},  # some calls lose their connection
+    "delay": {"seconds": Parameter(5, _DURATION, lambda n: n >= 0)},  # every call is delayed
+    "reboot-late": {"seconds": Parameter(120, _DURATION, lambda n: n >= 0)},  # boots take longer
+    "never-back": {},  # the machine does not return from its next reboot
+    "full-disk": {},  # writes to the system disk fail
+    "clock-skew": {"seconds": SKEW},  # the clock is off and not synchronized
+    "image-missing": {},  # image pulls fail
+    "registry-unreachable": {},  # no registry responds; Talos retries a pull for 20 minutes
+    "installer-fails": {"exit": EXIT},  # the installer exits before changing anything
+    "rolls-back": {},  # a newly installed version fails to boot, and Talos rolls back
+    "hangs": {"stage": STAGE},  # the machine hangs in this stage
+    "budget-at-zero": {},  # the node runs a pod whose PodDisruptionBudget allows no eviction
+    "etcd-lost": {},  # the etcd data directory is empty at the next boots
+    "etcd-behind": {},  # the etcd member does not catch up, and stays a learner
+    "etcd-slow": {"stalls": STALLS},  # etcd is paused for part of every second
+    "keepalived-off": {},  # keepalived is stopped on this kubeadm machine
+    "token-expired": {},  # the kubeadm cluster's bootstrap token has expired
 }
-_KUBEADM = {"keepalived-off", "token-expired"}
-_BOTH = {"etcd-slow"}
+_KUBEADM_ONLY = {"keepalived-off", "token-expired"}
+_ANY_MACHINE = {"etcd-slow"}
 
 
 class FaultError(ValueError):
-    """A fault that does not exist or does not take these arguments."""
+    """An unknown fault, or invalid arguments for a fault."""
 
 
 class Faults:
-    """Which faults are on, per machine name. Owns the count of calls behind ``drop``."""
+    """The active faults of all machines, by machine name."""
 
     def __init__(self) -> None:
-        """Begin without a fault."""
-        self._on: dict[str, dict[str, dict[str, float]]] = {}
+        self._active: dict[str, dict[str, dict[str, float]]] = {}
         self._calls: dict[str, int] = {}
         self._watchers: list[Callable[[str, str, bool], None]] = []
 
     def watch(self, watcher: Callable[[str, str, bool], None]) -> None:
-        """Call ``watcher(machine, fault, on)`` after every switch."""
+        """Call ``watcher(machine, fault, active)`` whenever a fault is injected or cleared."""
         self._watchers.append(watcher)
 
     def set(self, machine: str, name: str, /, **args: float) -> None:
-        """Switch ``name`` on for ``machine``; raises FaultError for an unknown one, with all it does not take."""
-        known = _parameters(name)
-        if wrong := [_wrong(name, key, value) for key, value in args.items() if not _fits(known.get(key), value)]:
-            raise FaultError("; ".join(wrong))
-        self._on.setdefault(machine, {})[name] = {key: each.default for key, each in known.items()} | args
+        """Inject a fault. Raises FaultError for an unknown fault, or with all invalid arguments."""
+        parameters = _parameters(name)
+        if errors := [
+            _argument_error(name, key, value)
+            for key, value in args.items()
+            if not _is_valid(parameters.get(key), value)
+        ]:
+            raise FaultError("; ".join(errors))
+        self._active.setdefault(machine, {})[name] = {
+            key: parameter.default for key, parameter in parameters.items()
+        } | args
         if name == "drop":
             self._calls[machine] = 0
-        self._tell(machine, name, True)
+        self._notify(machine, name, True)
 
     def clear(self, machine: str, name: str | None = None) -> None:
-        """Switch ``name`` off for ``machine``, or all of its faults; raises FaultError for an unknown one."""
+        """Clear one fault of a machine, or all of them. Raises FaultError for an unknown fault."""
         if name is not None:
             _parameters(name)
-        for fault in list(self._on.get(machine, {})):
+        for fault in list(self._active.get(machine, {})):
             if name in (None, fault):
-                del self._on[machine][fault]
-                self._tell(machine, fault, False)
+                del self._active[machine][fault]
+                self._notify(machine, fault, False)
 
     def on(self, machine: str, name: str) -> bool:
-        """Whether the fault is on."""
-        return name in self._on.get(machine, {})
+        """Return whether a fault is active."""
+        return name in self._active.get(machine, {})
 
     def value(self, machine: str, name: str, argument: str) -> float:
-        """One argument of a fault, 0 when the fault is off."""
-        return float(self._on.get(machine, {}).get(name, {}).get(argument, 0))
+        """Return an argument of a fault, or 0 if the fault is not active."""
+        return float(self._active.get(machine, {}).get(name, {}).get(argument, 0))
 
     def active(self, machine: str) -> dict[str, dict[str, float]]:
-        """The faults of one machine, for showing."""
-        return {name: dict(args) for name, args in self._on.get(machine, {}).items()}
+        """Return a copy of a machine's active faults with their arguments."""
+        return {name: dict(args) for name, args in self._active.get(machine, {}).items()}
 
     def drops(self, machine: str) -> bool:
-        """Count one call; true when it is the one to lose."""
+        """Count a call, and return whether the ``drop`` fault drops it."""
         if not self.on(machine, "drop"):
             return False
         self._calls[machine] = self._calls.get(machine, 0) + 1
         return self._calls[machine] % int(self.value(machine, "drop", "every")) == 0
 
-    def _tell(self, machine: str, name: str, on: bool) -> None:
+    def _notify(self, machine: str, name: str, active: bool) -> None:
         for watcher in self._watchers:
-            watcher(machine, name, on)
+            watcher(machine, name, active)
 
 
 def misplaced(name: str, *, kubeadm: bool, pods: bool) -> str:
-    """Return why a machine of kubeadm's, or of Talos's, cannot have this fault; empty where it can.
+    """Return why a kubeadm or Talos machine does not support a fault, or "" if it does.
 
-    ``pods``: the lab runs a real Kubernetes, so that there are any.
+    ``pods`` is true if the lab runs real Kubernetes, which is the only case in which there are pods.
     """
     if name == "budget-at-zero" and not pods:
-        return f"{name} is about pods, and a lab has them with LAB_KUBERNETES=real alone"
-    fits = name in _KUBEADM | _BOTH if kubeadm else name not in _KUBEADM
-    if fits or name not in KINDS:
+        return f"{name} needs pods; start the lab with LAB_KUBERNETES=real"
+    on_kubeadm = _KUBEADM_ONLY | _ANY_MACHINE
+    is_supported = name in on_kubeadm if kubeadm else name not in _KUBEADM_ONLY
+    if is_supported or name not in KINDS:
         return ""
-    there = ", ".join(sorted(_KUBEADM | _BOTH)) if kubeadm else f"all but {' and '.join(sorted(_KUBEADM))}"
-    return f"{name} is no fault of a machine {'without' if kubeadm else 'with'} Talos; it can have {there}"
+    if kubeadm:
+        return f"{name} does not apply to kubeadm machines; they support {join_names(sorted(on_kubeadm))}"
+    return (
+        f"{name} does not apply to Talos machines; they support all faults except {join_names(sorted(_KUBEADM_ONLY))}"
+    )
 
 
 def _parameters(name: str) -> Mapping[str, Parameter]:
     if name not in KINDS:
-        raise FaultError(f"there is no fault {name!r}; the faults are {', '.join(sorted(KINDS))}")
+        raise FaultError(f"unknown fault {name!r}; valid faults: {', '.join(sorted(KINDS))}")
     return KINDS[name]
 
 
-def _fits(parameter: Parameter | None, value: float) -> bool:
-    return parameter is not None and isinstance(value, int | float) and math.isfinite(value) and parameter.fits(value)
+def _is_valid(parameter: Parameter | None, value: float) -> bool:
+    return (
+        parameter is not None and isinstance(value, int | float) and math.isfinite(value) and parameter.is_valid(value)
+    )
 
 
-def _wrong(name: str, key: str, value: object) -> str:
-    known = KINDS[name]
-    if key not in known:
-        return f"{name} does not take {key!r}; it takes {' and '.join(known) or 'no argument'}"
-    shown = f"{value:g}" if isinstance(value, int | float) else repr(value)
-    return f"{key} of {name} is {shown}; it must be {known[key].means}"
+def _argument_error(name: str, key: str, value: object) -> str:
+    parameters = KINDS[name]
+    if key not in parameters:
+        return f"{name} does not take {key!r}; it takes {join_names(parameters) or 'no argument'}"
+    text = f"{value:g}" if isinstance(value, int | float) else repr(value)
+    return f"{key} of {name} is {text}; it must be {parameters[key].description}"

@@ -1,4 +1,4 @@
-"""The ports of public gateways, as Scaleway's API opens and shuts them."""
+"""The part of Scaleway's Public Gateway API that manages port forwards (PAT rules)."""
 
 import json
 import uuid
@@ -9,75 +9,77 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from talos_stacks.simulator.external_network import Outside
+from talos_stacks.simulator.external_network import ExternalNetwork
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.http import Answer, Request
 from talos_stacks.simulator.run import Run
 
-_RULE = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
+_RULE_FIELDS = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
 
 
 @dataclass(frozen=True)
 class Gateway:
     """A public gateway."""
 
-    identity: str
+    gateway_id: str
     address: str
 
 
 class Gateways:
-    """Owns the rules of all gateways, each with an open port in the world outside."""
+    """The PAT rules of all gateways. Each rule opens a port in the external network."""
 
-    def __init__(self, run: Run, outside: Outside, journal: Journal) -> None:
-        """Know what the plugin's stand-in has made, which is in a file."""
-        self._made, self._outside, self._journal = run.folder / "scaleway.json", outside, journal
+    def __init__(self, run: Run, external: ExternalNetwork, journal: Journal) -> None:
+        self._inventory_file = run.folder / "scaleway.json"  # written by the fake provider
+        self._external, self._journal = external, journal
         self._rules: dict[str, tuple[Gateway, dict[str, Any]]] = {}
 
     async def answer(self, request: Request) -> Answer:
-        """Answer one call."""
-        url, gateways = urlsplit(request.path), self._there()
-        for identity in [each for each, (gateway, _) in self._rules.items() if gateway not in gateways]:
-            self._shut(identity)  # deleted with its gateway
+        """Handle a request."""
+        url, gateways = urlsplit(request.path), self._list_gateways()
+        for rule_id in [key for key, (gateway, _) in self._rules.items() if gateway not in gateways]:
+            self._close_port(rule_id)  # a rule is deleted with its gateway
         match request.method, url.path.split("/")[5:]:
             case "GET", ["ips"]:
-                return _listed("ips", [{"address": each.address, "gateway_id": each.identity} for each in gateways])
+                return _listing("ips", [{"address": item.address, "gateway_id": item.gateway_id} for item in gateways])
             case "GET", ["pat-rules"]:
-                wanted = parse_qs(url.query).get("gateway_ids", [])
-                return _listed("pat_rules", [rule for _, rule in self._rules.values() if rule["gateway_id"] in wanted])
+                gateway_ids = parse_qs(url.query).get("gateway_ids", [])
+                return _listing(
+                    "pat_rules", [rule for _, rule in self._rules.values() if rule["gateway_id"] in gateway_ids]
+                )
             case "POST", ["pat-rules"]:
-                return await self._open(json.loads(request.body), gateways)
-            case "DELETE", ["pat-rules", identity] if identity in self._rules:
-                self._shut(identity)
+                return await self._open_port(json.loads(request.body), gateways)
+            case "DELETE", ["pat-rules", rule_id] if rule_id in self._rules:
+                self._close_port(rule_id)
                 return Answer(HTTPStatus.NO_CONTENT)
         return Answer.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 
-    def _there(self) -> list[Gateway]:
-        things = json.loads(self._made.read_text())["things"] if self._made.exists() else {}
+    def _list_gateways(self) -> list[Gateway]:
+        inventory = json.loads(self._inventory_file.read_text())["things"] if self._inventory_file.exists() else {}
         return [
-            Gateway(identity.rpartition("/")[2], things[address]["name"])
-            for identity, thing in things.items()
-            for address in thing["uses"]
-            if (thing["kind"], things[address]["kind"]) == ("public gateway", "public address")
+            Gateway(gateway_id.rpartition("/")[2], inventory[address]["name"])
+            for gateway_id, entry in inventory.items()
+            for address in entry["uses"]
+            if (entry["kind"], inventory[address]["kind"]) == ("public gateway", "public address")
         ]
 
-    async def _open(self, rule: dict[str, Any], gateways: Sequence[Gateway]) -> Answer:
-        gateway = next((each for each in gateways if each.identity == rule.get("gateway_id")), None)
-        if set(rule) != _RULE or rule["protocol"] != "tcp" or gateway is None:
+    async def _open_port(self, rule: dict[str, Any], gateways: Sequence[Gateway]) -> Answer:
+        gateway = next((item for item in gateways if item.gateway_id == rule.get("gateway_id")), None)
+        if set(rule) != _RULE_FIELDS or rule["protocol"] != "tcp" or gateway is None:
             return Answer.of({"message": "invalid argument(s)"}, HTTPStatus.BAD_REQUEST)
-        port, address, behind = (rule[name] for name in ("public_port", "private_ip", "private_port"))
-        if any((known, each["public_port"]) == (gateway, port) for known, each in self._rules.values()):
+        port, address, private_port = (rule[name] for name in ("public_port", "private_ip", "private_port"))
+        if any((owner, other["public_port"]) == (gateway, port) for owner, other in self._rules.values()):
             return Answer.of({"message": f"public port {port} is already in use"}, HTTPStatus.CONFLICT)
-        await self._outside.lead(gateway.address, port, address, behind)
-        made = {**rule, "id": str(uuid.uuid4()), "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
-        self._rules[made["id"]] = gateway, made
-        self._journal.record("port-opened", port=port, leads_to=f"{address}:{behind}")
-        return Answer.of(made)
+        await self._external.forward(gateway.address, port, address, private_port)
+        created = {**rule, "id": str(uuid.uuid4()), "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
+        self._rules[created["id"]] = gateway, created
+        self._journal.record("port-opened", port=port, leads_to=f"{address}:{private_port}")
+        return Answer.of(created)
 
-    def _shut(self, identity: str) -> None:
-        gateway, rule = self._rules.pop(identity)
-        self._outside.shut(gateway.address, rule["public_port"])
+    def _close_port(self, rule_id: str) -> None:
+        gateway, rule = self._rules.pop(rule_id)
+        self._external.close(gateway.address, rule["public_port"])
         self._journal.record("port-shut", port=rule["public_port"])
 
 
-def _listed(name: str, found: Sequence[Mapping[str, Any]]) -> Answer:
-    return Answer.of({name: found, "total_count": len(found)})
+def _listing(name: str, items: Sequence[Mapping[str, Any]]) -> Answer:
+    return Answer.of({name: items, "total_count": len(items)})

@@ -1,4 +1,4 @@
-"""The page that a rehearsal leaves: what came up, when, what went wrong, and what changes for which machine."""
+"""Write the HTML report of a rehearsal: topology, timeline, problems and machine config changes."""
 
 import json
 import os
@@ -12,17 +12,18 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.html_report import Page, grouped, html
+from talos_stacks.findings import join_names
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.timeline import lanes
 
 REVISION = "TARGET"
-"""The variable with the revision that changes are shown against, as pipelines set it."""
+"""The environment variable with the Git revision to compare against. Pipelines set it."""
 
 
 def path_of(stack: StackFile) -> Path:
-    """Return where the page of a stack is."""
+    """Return the path of a stack's report."""
     return stack.path.parent / "out" / f"rehearsal-{stack.name}.html"
 
 
@@ -36,49 +37,49 @@ class CommandResult:
 
 @dataclass(frozen=True)
 class Subject:
-    """What is rehearsed, as its files are when the run begins: they may be edited before it ends."""
+    """The topology and the config diff, captured when the rehearsal starts, because the files may change later."""
 
     revision: str
     drawing: Future[CommandResult]
-    comparing: Future[CommandResult]
+    diff: Future[CommandResult]
 
     @classmethod
     def of(cls, stack: StackFile) -> "Subject":
-        """Begin to ask the commands of the program, which read the files at once."""
+        """Start ``talos-stacks draw`` and ``diff`` in the background. Both read the files immediately."""
         revision = os.environ.get(REVISION) or "HEAD"
-        both = ThreadPoolExecutor()
-        drawing, comparing = (
-            both.submit(_asked, stack, *command) for command in (["draw"], ["diff", "--from-rev", revision])
+        executor = ThreadPoolExecutor()
+        drawing, diff = (
+            executor.submit(_run_command, stack, *command) for command in (["draw"], ["diff", "--from-rev", revision])
         )
-        both.shutdown(wait=False)
-        return cls(revision, drawing, comparing)
+        executor.shutdown(wait=False)
+        return cls(revision, drawing, diff)
 
 
-def write(run: Run, stack: StackFile, subject: Subject, seconds: float, *, failed: bool) -> Path | None:
-    """Write the page of a lab that is up and return its path; a foundation alone has none."""
-    drawn, compared = subject.drawing.result().value, subject.comparing.result()
-    if not drawn:
+def write(run: Run, stack: StackFile, inputs: Subject, seconds: float, *, failed: bool) -> Path | None:
+    """Write the report of a running lab and return its path. A stack with only a foundation has no report."""
+    topology, compared = inputs.drawing.result().value, inputs.diff.result()
+    if not topology:
         return None
     status = control.status(at=run.socket)
-    violations = tuple(_violation(entry) for entry in status["violations"])
-    well = not failed and not violations
+    violations = tuple(_format_violation(entry) for entry in status["violations"])
+    passed = not failed and not violations
     speed = float(run.settings().get("speed") or 1)
     page = Page(
         about=f"A rehearsal on simulated machines, {datetime.now(UTC):%Y-%m-%d %H:%M} UTC",
-        is_well=well,
-        verdict="the run did not end well"
+        is_well=passed,
+        verdict="the update failed"
         if failed
         else f"up after {seconds:.0f} s"
-        if well
+        if passed
         else "an invariant was violated",
-        cluster=drawn[0],
+        cluster=topology[0],
         states={machine["name"]: machine["stage"] for machine in status["machines"]},
-        findings=(*violations, *_faults(status["faults"])),
+        findings=(*violations, *_format_faults(status["faults"])),
         changes=grouped(compared.value["nodes"]) if compared.value else (),
-        compared=f"Machine configurations, compared with those of {subject.revision}" if compared.value else "",
-        not_compared="" if compared.value else f"The comparison with {subject.revision} failed: {compared.error}",
+        compared=f"Machine configurations, compared with those of {inputs.revision}" if compared.value else "",
+        not_compared="" if compared.value else f"The comparison with {inputs.revision} failed: {compared.error}",
         lanes=lanes(journal.read(run.journal)),
-        unit=f"Simulated time, {speed:g} times as fast as real time; etcd and the engine are real and seem slow here.",
+        unit=f"Simulated time, {speed:g} times as fast as real time. etcd and Pulumi run in real time and look slow.",
     )
     path = path_of(stack)
     path.parent.mkdir(exist_ok=True)
@@ -86,25 +87,25 @@ def write(run: Run, stack: StackFile, subject: Subject, seconds: float, *, faile
     return path
 
 
-def _asked(stack: StackFile, *command: str) -> CommandResult:
+def _run_command(stack: StackFile, *command: str) -> CommandResult:
     """Run a talos-stacks command on a stack."""
-    words = [sys.executable, "-P", "-m", "talos_stacks.cli", *command, "--output", "json"]
+    arguments = [sys.executable, "-P", "-m", "talos_stacks.cli", *command, "--output", "json"]
     where = ["--project", str(stack.path.parent), "--stack", stack.name]
-    ended = subprocess.run([*words, *where], capture_output=True, text=True, check=False)
+    result = subprocess.run([*arguments, *where], capture_output=True, text=True, check=False)
     try:
-        return CommandResult(json.loads(ended.stdout))
+        return CommandResult(json.loads(result.stdout))
     except ValueError:
-        error = ended.stderr.rpartition("error: ")[2].partition("\n")[0]
-        return CommandResult(None, error or f"`talos-stacks {command[0]}` exited with {ended.returncode}")
+        error = result.stderr.rpartition("error: ")[2].partition("\n")[0]
+        return CommandResult(None, error or f"`talos-stacks {command[0]}` exited with {result.returncode}")
 
 
-def _violation(entry: Mapping[str, Any]) -> str:
+def _format_violation(entry: Mapping[str, Any]) -> str:
     detail = {key: value for key, value in entry.items() if key not in ("n", "at", "event", "machine", "invariant")}
-    said = ", ".join(f"{key} {value}" for key, value in detail.items())
-    return f"{entry['machine']}: {entry['invariant']}{f' ({said})' if said else ''}"
+    text = ", ".join(f"{key} {value}" for key, value in detail.items())
+    return f"{entry['machine']}: {entry['invariant']}{f' ({text})' if text else ''}"
 
 
-def _faults(faults: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
-    for machine, on in faults.items():
-        if on:
-            yield f"{machine}: the fault {', '.join(on)} is switched on"
+def _format_faults(faults: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+    for machine, active in faults.items():
+        if active:
+            yield f"{machine}: injected {'fault' if len(active) == 1 else 'faults'} {join_names(active)}"

@@ -1,4 +1,4 @@
-"""What an image of the lab's factory consists of: the first bytes of its format, and nothing bootable after them."""
+"""Fake disk images. They have the header of their format, and are not bootable."""
 
 import json
 import lzma
@@ -25,7 +25,7 @@ def _raw() -> bytes:
 
 
 def _zstd(content: bytes) -> bytes:
-    """Return a Zstandard frame that stores ``content`` as it is (at most 64 KiB)."""
+    """Return a Zstandard frame that stores ``content`` uncompressed (at most 64 KiB)."""
     block = struct.pack("<I", (len(content) << 3) | 1)[:3]
     return b"\x28\xb5\x2f\xfd" + b"\x60" + struct.pack("<H", len(content) - 256) + block + content
 
@@ -50,24 +50,24 @@ FORMATS: Mapping[str, Callable[[], bytes]] = {
 
 
 def image(name: str, schematic: str = "", version: str = "") -> bytes | None:
-    """Return the image called ``name``, like nocloud-amd64.raw.xz; None where the factory makes no such file.
+    """Return the image with a file name such as nocloud-amd64.raw.xz, or None if the factory has no such file.
 
-    A qcow2 image has a label behind its header, for clouds that import it from somewhere else than the factory.
+    A qcow2 image has a label after its header, so that a cloud can identify it without the factory's URL.
     """
-    found = NAME.fullmatch(name)
-    if not found or found["platform"] not in PLATFORMS or found["format"] not in FORMATS:
+    match = NAME.fullmatch(name)
+    if not match or match["platform"] not in PLATFORMS or match["format"] not in FORMATS:
         return None
-    content = FORMATS[found["format"]]()
-    if found["format"] != "qcow2":
+    content = FORMATS[match["format"]]()
+    if match["format"] != "qcow2":
         return content
-    label = {"schematic": schematic, "version": version, "platform": found["platform"]}
+    label = {"schematic": schematic, "version": version, "platform": match["platform"]}
     return content.ljust(SECTOR, b"\0") + json.dumps(label).encode()
 
 
 def label(content: bytes) -> dict[str, str]:
-    """Return schematic, version and platform of a qcow2 image of the lab's factory; nothing for another file."""
+    """Return the schematic, version and platform of a fake qcow2 image, or {} for any other file."""
     try:
-        found: dict[str, str] = json.loads(content[SECTOR:]) if content.startswith(b"QFI\xfb") else {}
+        fields: dict[str, str] = json.loads(content[SECTOR:]) if content.startswith(b"QFI\xfb") else {}
     except ValueError:
         return {}
-    return found
+    return fields

@@ -1,4 +1,4 @@
-"""The journal: what happened in the lab, in order, one JSON object a line, and never a secret in it."""
+"""The journal: the lab's events in order, as JSON lines, with secrets redacted."""
 
 import base64
 import binascii
@@ -15,7 +15,7 @@ Entry = dict[str, Any]
 REDACTED = "[redacted]"
 _PRIVATE = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(-----END|$)", re.S)
 _BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
-_SHORTEST = 8  # characters; anything shorter would match by chance
+_MIN_SECRET_LENGTH = 8  # characters; anything shorter would match by chance
 
 
 def read(path: Path) -> list[Entry]:
@@ -24,15 +24,14 @@ def read(path: Path) -> list[Entry]:
 
 
 class Journal:
-    """Appends entries to ``path`` and tells its watchers.
+    """Appends entries to a file that only its owner can read, and notifies watchers.
 
-    An entry is ``{"n", "at", "machine", "event", …}``: ``n`` counts up by one, ``at`` is simulated seconds. Every line
-    is flushed when it is written. Text that holds key material, or a value given to ``keep_secret``, is replaced, and a
-    ``violation`` entry says where it came from.
+    An entry is ``{"n", "at", "machine", "event", …}``, where ``n`` is a sequence number and ``at`` is in simulated
+    seconds. Every line is flushed immediately. Key material and values passed to ``keep_secret`` are redacted, and a
+    ``violation`` entry names the event that contained them.
     """
 
     def __init__(self, path: Path, clock: Clock | None = None) -> None:
-        """Open ``path`` for appending, readable by its owner alone."""
         self.path = path
         self.entries: list[Entry] = []
         self._clock = clock or Clock()
@@ -43,50 +42,48 @@ class Journal:
         self._file: IO[str] | None = path.open("a", encoding="utf-8")
 
     def __enter__(self) -> "Journal":
-        """Return itself."""
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Close the file."""
         self.close()
 
     def close(self) -> None:
-        """Close the file; later entries are dropped, because a world that ends is not a world that fails."""
+        """Close the file. Later entries are dropped, so that the shutdown is not recorded as failures."""
         if self._file:
             self._file.close()
             self._file = None
 
     def watch(self, watcher: Callable[[Entry], None]) -> None:
-        """Call ``watcher`` with every later entry, after it was written."""
+        """Call ``watcher`` with every new entry, after it is written."""
         self._watchers.append(watcher)
 
     def keep_secret(self, values: Iterable[str]) -> None:
-        """Learn values that no entry may ever hold; base64 of PEM is known in its decoded lines too."""
+        """Register secrets to redact. For base64-encoded PEM, the decoded lines are redacted too."""
         for value in values:
             for piece in (value, *_decoded_lines(value)):
-                if len(piece) >= _SHORTEST:
+                if len(piece) >= _MIN_SECRET_LENGTH:
                     self._secrets.add(piece)
 
     def record(self, event: str, machine: str = "", **fields: object) -> None:
-        """Write one entry; a secret in it is replaced and reported as a violation."""
+        """Write an entry. A secret in it is redacted and reported as a violation."""
         entry = json.loads(json.dumps({"machine": machine, "event": event, **fields}, default=str))
-        clean = self._without_secrets(entry)
-        self._write(clean)
-        if clean != entry:
+        redacted = self._redact(entry)
+        self._write(redacted)
+        if redacted != entry:
             self.violation("secret in a log", machine, where=f"journal entry {event!r}")
 
     def violation(self, invariant: str, machine: str = "", **fields: object) -> None:
-        """Record that an invariant was broken."""
+        """Record an invariant violation."""
         self._write({"machine": machine, "event": "violation", "invariant": invariant, **fields})
 
     def violations(self) -> list[Entry]:
-        """Every violation so far."""
+        """Return all violations so far."""
         return [entry for entry in self.entries if entry["event"] == "violation"]
 
     def events(self, event: str, machine: str | None = None) -> list[Entry]:
-        """The entries of one kind, of one machine or of all."""
+        """Return the entries of one event type, for one machine or for all."""
         return [e for e in self.entries if e["event"] == event and machine in (None, e["machine"])]
 
     def _write(self, fields: Entry) -> None:
@@ -99,17 +96,17 @@ class Journal:
         for watcher in self._watchers:
             watcher(entry)
 
-    def _without_secrets(self, value: Any) -> Any:
+    def _redact(self, value: Any) -> Any:
         if isinstance(value, str):
-            return self._clean(value)
+            return self._redact_text(value)
         if isinstance(value, list):
-            return [self._without_secrets(part) for part in value]
+            return [self._redact(part) for part in value]
         if isinstance(value, dict):
-            return {self._clean(key): self._without_secrets(part) for key, part in value.items()}
+            return {self._redact_text(key): self._redact(part) for key, part in value.items()}
         return value
 
-    def _clean(self, text: str) -> str:
-        if len(text) < _SHORTEST:
+    def _redact_text(self, text: str) -> str:
+        if len(text) < _MIN_SECRET_LENGTH:
             return text
         for secret in self._secrets:
             if secret in text:

@@ -1,4 +1,4 @@
-"""Starting and ending the world of a run: everything that is started here is gone after ``stop``."""
+"""Start and stop a lab's simulator process. ``stop`` removes everything that ``start`` creates."""
 
 import contextlib
 import os
@@ -10,155 +10,167 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from pathlib import Path
 
+from talos_stacks.findings import join_names, plural
 from talos_stacks.pulumi_cli import processes
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools import PULUMI, binary
 from talos_stacks.simulator import control, namespace, network, plugins, project
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.reading import given, runs_older_etcd
-from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import HOME, chosen, ignored, speed
+from talos_stacks.simulator.kubeadm.reading import GIVEN, given, runs_older_etcd
+from talos_stacks.simulator.run import FORMAT, Run
+from talos_stacks.simulator.settings import HOME, chosen, speed
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
 from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, nearest, programs, version_in
 from talos_stacks.versions import read_version
 
-START_TIMEOUT = 30.0
-"""Seconds."""
-KUBEADM_TIMEOUT = 240.0
-"""The same with a kubeadm cluster, which comes up first."""
+_START_TIMEOUT = 30.0  # seconds
+_KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up
+_MODULE = "talos_stacks.simulator.simulation"
+_FORMER_MODULES = ("lab.world",)
+"""The simulator's module in earlier releases, whose labs ``stop`` must still recognize."""
 
-Say = Callable[[str], None]
+Log = Callable[[str], None]
+"""Prints one line of progress."""
 
 
-def start(run: Run, stack: StackFile, say: Say, snapshot: str = "") -> None:
-    """Bring the world of ``stack`` up; one that already is stays, with its machines.
+def start(run: Run, stack: StackFile, log: Log, snapshot: str = "") -> None:
+    """Start a stack's lab. A running lab keeps its machines, and gets those that the stack file has added.
 
-    ``snapshot`` is a file that the etcd of a new one starts from.
+    ``snapshot`` is the path of an etcd snapshot that a new lab's cluster is restored from.
     """
     check_platform(stack)
-    with in_turn(run, say):
-        if alive(run):
-            say(f"==> the lab of {run.stack} is already up")
-            equip(run, stack, binary(PULUMI, say))
+    with _lifecycle_lock(run, log):
+        if is_running(run):
+            log(f"==> {run} is already running")
+            _write_environment(run, stack, binary(PULUMI, log))
             if run.settings()["kubernetes"]:
-                control_plane(stack, say)  # an upgrade may lead to another minor version
-            tell_ignored(run, say)
+                _ensure_kubernetes(stack, log)  # an upgrade may need another minor version
+            report_ignored_variables(run, log)
             project.add_machines(stack, run)
         else:
-            if death := cause_of_death(run):
-                say(f"==> the lab of {run.stack} died: {death}; this is a new one")
-            begin(run, stack, say, snapshot)
-        for each in stack.layers:
-            initialise(run, each.name)
+            if reason := crash_reason(run):
+                log(f"==> {run} crashed: {reason}; starting a new one")
+            _create(run, stack, log, snapshot)
+        for layer in stack.layers:
+            _init_pulumi_stack(run, layer.name)
 
 
-def in_turn(run: Run, say: Say) -> AbstractContextManager[None]:
-    """Start and end the world of a run one after the other, whoever asks for it."""
-    return hold(run.lock("world"), lambda: say(f"==> waiting: another command starts or ends the lab of {run.stack}"))
+def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
+    """Serialize the commands that start or stop a lab."""
+    return hold(run.lock("world"), lambda: log(f"==> waiting for another command that is starting or stopping {run}"))
 
 
-def begin(run: Run, stack: StackFile, say: Say, snapshot: str = "") -> None:
-    """Make the world of ``stack`` anew."""
-    sealed = network.choose(stack, say)
-    engine, etcd, etcdutl = (binary(tool, say) for tool in (PULUMI, ETCD, ETCDUTL))
-    before = given() if stack.kubeadm else {}
-    kubernetes = control_plane(stack, say) if stack.kubeadm or chosen("LAB_KUBERNETES") else None
-    end(run)  # what a killed run left
+def _create(run: Run, stack: StackFile, log: Log, snapshot: str) -> None:
+    sealed = network.choose(stack, log)
+    pulumi, etcd, etcdutl = (binary(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
+    kubeadm_config = given() if stack.kubeadm else {}
+    kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or chosen("LAB_KUBERNETES") else None
+    _stop(run)  # clean up after a crashed lab
     if not sealed:
         network.refuse_taken(stack)
     run.create()
     run.save(
+        format=FORMAT,
         stack=run.stack,
         root=str(stack.path.parent),
         sealed=sealed,
         outer=namespace.lab_of("self") if sealed else "",
         etcd=str(etcd),
         etcdutl=str(etcdutl),
-        object_storage=str(binary(VERSITYGW, say)) if stack.object_storage else "",
+        object_storage=str(binary(VERSITYGW, log)) if stack.object_storage else "",
         kubernetes=str(kubernetes or ""),
-        kubeadm=before,
-        kubeadm_etcd=str(binary(OLDER_ETCD, say) if runs_older_etcd(before) else etcd),
+        kubeadm=kubeadm_config,
+        kubeadm_etcd=str(binary(OLDER_ETCD, log) if runs_older_etcd(kubeadm_config) else etcd),
         speed=speed(),
         snapshot=snapshot,
     )
-    equip(run, stack, engine)
+    _write_environment(run, stack, pulumi)
     if stack.kubeadm:
-        say(f"==> a kubeadm cluster of {len(stack.kubeadm)} machines comes up first")
-    launch(run, KUBEADM_TIMEOUT if stack.kubeadm else START_TIMEOUT)
+        log(f"==> starting a kubeadm cluster with {plural(len(stack.kubeadm), 'machine')}")
+    _launch_simulator(run, _KUBEADM_START_TIMEOUT if stack.kubeadm else _START_TIMEOUT)
     if stack.kubeadm:
-        hand_over(run, stack, say)
-    where = "in a sealed network namespace" if sealed else "on loopback addresses"
-    say(f"==> the lab of {run.stack} is up {where}, with {len(stack.hardware())} machines")
+        _prepare_migration(run, stack, log)
+    where = "in an isolated network namespace" if sealed else "on loopback addresses"
+    log(f"==> {run} is running {where}, with {plural(len(stack.hardware()), 'machine')}")
 
 
-def hand_over(run: Run, stack: StackFile, say: Say) -> None:
-    """Let the program import the secrets of the kubeadm cluster, which are there now; its machines are the user's."""
+def _prepare_migration(run: Run, stack: StackFile, log: Log) -> None:
+    """Point the stack file copy at the kubeadm cluster's secrets, which exist only now."""
     project.write(stack, run, stack.path.parent)
-    if not all(old.get("server") for old in stack.kubeadm):
-        say("==> when a run asks for one of them to be switched off, do that in another shell:")
-        say(f"      .venv/bin/talos-stacks-lab power {run.stack} ADDRESS off")
+    if not all(node.get("server") for node in stack.kubeadm):
+        log("==> when an update asks you to power off a kubeadm machine, run this in another shell:")
+        log(f"      .venv/bin/talos-stacks-lab power {run.stack} ADDRESS off")
 
 
-def equip(run: Run, stack: StackFile, engine: Path) -> None:
-    """Write what a command inside finds: plugins, the project, the stack file with lab secrets."""
-    plugins.write(run, engine, [each.path for each in stack.layers])
+def _write_environment(run: Run, stack: StackFile, pulumi: Path) -> None:
+    """Write what commands in the lab use: wrapper scripts, plugins and the copy of the project."""
+    plugins.write(run, pulumi, [layer.path for layer in stack.layers])
     plugins.share_installed(run)
     run.save(real_plugins=plugins.real_plugins())
     project.write(stack, run, stack.path.parent)
 
 
-def tell_ignored(run: Run, say: Say) -> None:
-    """Say which variables ask for another lab than the one that is up."""
-    if settings := ignored(run.settings()):
-        ends = f"`make lab-down STACK={run.stack}` ends it"
-        say(f"==> {' '.join(settings)} is ignored: this lab was started with other settings; {ends}")
+def report_ignored_variables(run: Run, log: Log) -> None:
+    """Log the LAB_* variables that differ from the settings that the running lab was started with."""
+    settings = run.settings()
+    differs = {
+        "LAB_PLUGINS": chosen("LAB_PLUGINS") and not settings.get("real_plugins"),
+        "LAB_NETWORK": chosen("LAB_NETWORK") and bool(settings.get("sealed")),
+        "LAB_KUBERNETES": chosen("LAB_KUBERNETES") and not settings.get("kubernetes"),
+        GIVEN: bool(os.environ.get(GIVEN)) and given() != settings.get("kubeadm"),
+        "LAB_SPEED": bool(os.environ.get("LAB_SPEED")) and speed() != settings.get("speed"),
+    }
+    if ignored := [f"{variable}={os.environ[variable]}" for variable in differs if differs[variable]]:
+        log(
+            f"==> ignoring {' '.join(ignored)}: the lab was started with other settings;"
+            f" stop it first with `make lab-down STACK={run.stack}`"
+        )
 
 
-def initialise(run: Run, stack: str) -> None:
-    """Make a Pulumi stack of a run, empty, unless it is there."""
+def _init_pulumi_stack(run: Run, stack: str) -> None:
+    """Create an empty Pulumi stack in the lab's backend, unless it exists."""
     if not list((run.folder / "state").rglob(f"stacks/**/{stack}.json")):
         command = [str(run.bin / "pulumi"), "stack", "init", stack]
-        made = subprocess.run(command, env=run.environment(), capture_output=True, text=True, check=False)
-        if made.returncode:
-            raise LabError(f"pulumi cannot make the stack {stack} in the lab:\n{made.stdout}{made.stderr}".rstrip())
+        result = subprocess.run(command, env=run.environment(), capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise LabError(f"`pulumi stack init {stack}` failed in the lab:\n{result.stdout}{result.stderr}".rstrip())
 
 
-def control_plane(stack: StackFile, say: Say) -> Path:
-    """Return the folder with the programs of a real control plane, of the stack's minor version or the nearest."""
-    wanted = read_version(stack.kubernetes)
-    minor = nearest(wanted.contract) if wanted else MINORS[0]
-    folder = programs(minor, say, *([KUBEADM] if stack.kubeadm else []))
-    if wanted and minor != wanted.contract:
-        there = ", ".join(map(str, MINORS))
-        say(f"==> Kubernetes {version_in(folder)} runs in the lab in place of {wanted}: there are {there}")
+def _ensure_kubernetes(stack: StackFile, log: Log) -> Path:
+    """Find or build the control plane binaries nearest to the stack's minor version, and return their folder."""
+    requested = read_version(stack.kubernetes)
+    minor = nearest(requested.contract) if requested else MINORS[0]
+    folder = programs(minor, log, *([KUBEADM] if stack.kubeadm else []))
+    if requested and minor != requested.contract:
+        log(f"==> running Kubernetes {version_in(folder)} instead of {requested}: the lab has {join_names(MINORS)}")
     return folder
 
 
 def check_platform(stack: StackFile) -> None:
-    """Refuse a stack whose platform nothing here stands in for, and real plugins that are not there."""
-    if plugins.missing():
+    """Raise LabError if the stack's platform is not simulated, or if a requested real plugin is missing."""
+    if missing := plugins.missing():
         raise LabError(
-            f"LAB_PLUGINS=real: {', '.join(plugins.missing())} is neither on PATH nor in {plugins.installed()}; "
-            "install it, or leave LAB_PLUGINS out to use the stand-in"
+            f"LAB_PLUGINS=real: cannot find {join_names(missing)} on PATH or in {plugins.installed()}; "
+            "install it, or unset LAB_PLUGINS to use the fake provider"
         )
     if stack.platform not in plugins.PLATFORMS:
-        known = ", ".join(plugins.PLATFORMS)
+        platform = f"the platform {stack.platform}" if stack.platform else "this stack's platform"
         raise LabError(
-            f"{stack.path.name}: the lab has no stand-in for the platform {stack.platform or 'of this stack'}; "
-            f"it can rehearse {known}. `make preview STACK={stack.name}` needs no platform."
+            f"{stack.path.name}: the lab cannot simulate {platform}; it supports {join_names(plugins.PLATFORMS)}. "
+            f"`make preview STACK={stack.name}` does not need a lab."
         )
 
 
-def launch(run: Run, timeout: float = START_TIMEOUT) -> None:
-    """Start the world's process and wait until it listens."""
-    with run.log.open("ab") as log:
+def _launch_simulator(run: Run, timeout: float) -> None:
+    """Start the simulator process and wait until it is ready."""
+    with run.log.open("ab") as log_file:
         process = subprocess.Popen(
-            [sys.executable, "-P", "-m", "talos_stacks.simulator.simulation", run.stack],
+            [sys.executable, "-P", "-m", _MODULE, run.stack],
             cwd="/",
             stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
+            stdout=log_file,
+            stderr=log_file,
             start_new_session=True,
             env=os.environ | {HOME: str(run.home)},
         )
@@ -166,22 +178,27 @@ def launch(run: Run, timeout: float = START_TIMEOUT) -> None:
     deadline = time.monotonic() + timeout
     while not run.settings().get("ready"):
         if process.poll() is not None or time.monotonic() > deadline:
-            last = run.log.read_text(errors="replace").strip().splitlines()[-8:]
-            end(run, keep=True)
-            raise LabError("the lab's world did not start:\n  " + "\n  ".join(last or [f"see {run.log}"]))
+            tail = run.log.read_text(errors="replace").strip().splitlines()[-8:]
+            _stop(run, keep=True)
+            raise LabError("the simulator did not start:\n  " + "\n  ".join(tail or [f"see {run.log}"]))
         time.sleep(0.02)
 
 
-def is_world(pid: int) -> bool:
-    """Tell whether this process is a world of the lab; numbers of ended processes are used again."""
-    return "talos_stacks.simulator.simulation" in processes.command_of(pid)
+def is_simulator(pid: int) -> bool:
+    """Return whether a process is a simulator of any release. The PID alone proves nothing, since PIDs are reused."""
+    command = processes.command_of(pid)
+    return any(f" -m {module} " in command for module in (_MODULE, *_FORMER_MODULES))
 
 
-def alive(run: Run) -> bool:
-    """Tell whether the run's world is there, answers, and is not about to end."""
+def _has_simulator(run: Run) -> bool:
+    """Return whether the lab's simulator process exists and is not being stopped."""
     settings = run.settings()
-    pid = settings.get("pid")
-    if settings.get("ending") or not pid or not is_world(pid):
+    return bool(settings.get("pid")) and not settings.get("ending") and is_simulator(settings["pid"])
+
+
+def is_running(run: Run) -> bool:
+    """Return whether the lab's simulator responds and is not being stopped."""
+    if not _has_simulator(run):
         return False
     try:
         control.status(at=run.socket)
@@ -190,51 +207,63 @@ def alive(run: Run) -> bool:
     return True
 
 
-def cause_of_death(run: Run) -> str:
-    """Return how a lab ended that nobody has ended; empty for one that lives, was ended or never was."""
+def version_error(run: Run) -> str:
+    """Return an error message if an incompatible version started the running lab, and "" otherwise."""
+    if not _has_simulator(run) or run.settings().get("format") == FORMAT:
+        return ""
+    return (
+        f"{run} was started by another version of talos-stacks; stop it with `make lab-down STACK={run.stack}`,"
+        f" then start a new one with `make rehearse STACK={run.stack}`"
+    )
+
+
+def crash_reason(run: Run) -> str:
+    """Return why a lab counts as crashed, or "" if it is running, was stopped or never started."""
     settings = run.settings()
-    if not settings.get("ready") or settings.get("ending") or alive(run):
+    if not settings.get("ready") or settings.get("ending") or is_running(run):
         return ""
     pid = settings["pid"]
-    return f"process {pid} does not answer" if is_world(pid) else f"process {pid} is gone"
+    return f"process {pid} does not respond" if is_simulator(pid) else f"process {pid} has exited"
 
 
-def refuse_dead(run: Run) -> None:
-    """Raise LabError for a lab that died: its machines are gone, and another one would be without a cluster."""
-    if death := cause_of_death(run):
+def reject_crashed(run: Run) -> None:
+    """Raise LabError for a crashed lab. Silently starting a new one would hide that its cluster is gone."""
+    if reason := crash_reason(run):
         raise LabError(
-            f"the lab of {run.stack} died with its machines: {death}; {run.log} may say why."
-            f" `make rehearse STACK={run.stack}` brings a new one up, `make lab-down STACK={run.stack}` removes what is"
-            " left"
+            f"{run} crashed and its machines are lost: {reason}; see {run.log}."
+            f" Start a new lab with `make rehearse STACK={run.stack}`,"
+            f" or clean up with `make lab-down STACK={run.stack}`"
         )
 
 
-def stop(run: Run, say: Say, keep: bool = False) -> bool:
-    """End the run's world and everything inside it, and remove what it left; return whether there was anything."""
+def stop(run: Run, log: Log, keep: bool = False) -> bool:
+    """Stop the simulator and every process in the lab, and return whether the lab existed.
+
+    The lab's folder is deleted unless ``keep`` is set. Labs of earlier releases are stopped too.
+    """
     if not run.folder.exists():
         return False
-    with in_turn(run, say):
-        return end(run, keep)
+    with _lifecycle_lock(run, log):
+        return _stop(run, keep)
 
 
-def end(run: Run, keep: bool = False) -> bool:
-    """Do what ``stop`` does, for who has the turn."""
+def _stop(run: Run, keep: bool = False) -> bool:
+    """Stop a lab. The caller holds the lifecycle lock."""
     settings = run.settings()
     pid = int(settings.get("pid") or 0)
-    if pid and is_world(pid):
-        run.save(ending=True)  # whoever waits for what runs inside looks at it when that has ended
-        others = namespace.inside(pid, str(settings.get("outer", ""))) if settings.get("sealed") else []
-        processes.end(others)
+    if pid and is_simulator(pid):
+        run.save(ending=True)  # lets a command that is about to be killed see that this is no crash
+        outer = str(settings.get("outer", "")) if settings.get("sealed") else ""
+        processes.end(namespace.inside(pid, outer))
         try:
             control.shutdown(at=run.socket)
         except control.ControlError:
             processes.send([pid], signal.SIGTERM)
-        processes.wait_until(lambda: not is_world(pid))
-        if settings.get("sealed"):
-            processes.send(namespace.inside(pid, str(settings.get("outer", ""))), signal.SIGKILL)
-        with contextlib.suppress(OSError):  # nothing of it is left
+        processes.wait_until(lambda: not is_simulator(pid))
+        processes.send(namespace.inside(pid, outer), signal.SIGKILL)
+        with contextlib.suppress(OSError):  # the process group is already empty
             os.killpg(pid, signal.SIGKILL)
-        processes.wait_until(lambda: not is_world(pid))
+        processes.wait_until(lambda: not is_simulator(pid))
     existed = run.folder.exists()
     if not keep:
         run.remove()

@@ -1,4 +1,4 @@
-"""The load balancer in front of the Kubernetes API: TCP from its addresses to the control planes that are ready."""
+"""The TCP load balancer in front of the Kubernetes API."""
 
 import asyncio
 import contextlib
@@ -9,35 +9,34 @@ from collections.abc import Callable, Sequence
 from talos_stacks.simulator import loopback
 from talos_stacks.simulator.stackfile import API_PORT, StackFile
 
-_CHUNK = 1 << 16
-"""Bytes."""
+_CHUNK = 1 << 16  # bytes
 
 
 class LoadBalancer:
-    """Owns the listeners. The control planes take turns, and one that refuses a connection is passed over."""
+    """A round-robin TCP proxy that skips backends that refuse the connection."""
 
     def __init__(
         self, control_planes: Sequence[str], port: int = API_PORT, ready: Callable[[str], bool] = lambda _: True
     ) -> None:
-        """Forward to ``port`` of the control planes; nothing listens yet.
+        """Configure forwarding to ``port`` on the control plane nodes.
 
-        ``ready`` is its health check: whether /readyz of an address says yes. The others are a last resort.
+        ``ready`` is the health check: whether /readyz passes at an address. Other backends are a last resort.
         """
         self._control_planes, self._port, self._ready = tuple(control_planes), port, ready
-        self._turn = itertools.count()
+        self._counter = itertools.count()
         self._servers: list[asyncio.Server] = []
         self._connections: set[asyncio.Task[None]] = set()
 
     async def listen(self, address: str, port: int) -> None:
-        """Take connections at an address; raises OSError where that is not possible."""
+        """Listen on an address. Raises OSError if that fails."""
         await self.accept_from(loopback.listener(address, port))
 
     async def accept_from(self, listener: socket.socket) -> None:
-        """Take the connections of a socket that listens, in whichever network."""
+        """Accept connections from a listening socket, which may belong to another network namespace."""
         self._servers.append(await asyncio.start_server(self._accept, sock=listener))
 
     def close(self) -> None:
-        """Stop, and cut every connection."""
+        """Stop listening and drop all connections."""
         for server in self._servers:
             server.close()
         for connection in self._connections:
@@ -50,35 +49,38 @@ class LoadBalancer:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer):
-            behind = await self._connect()
-            if behind is None:
+            upstream = await self._connect()
+            if upstream is None:
                 return
-            with contextlib.closing(behind[1]):
-                ways = [asyncio.ensure_future(way) for way in (_pump(reader, behind[1]), _pump(behind[0], writer))]
+            upstream_reader, upstream_writer = upstream
+            with contextlib.closing(upstream_writer):
+                directions = (_pump(reader, upstream_writer), _pump(upstream_reader, writer))
+                pumps = [asyncio.ensure_future(direction) for direction in directions]
                 try:
-                    await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+                    await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
                 finally:
-                    for way in ways:
-                        way.cancel()
+                    for pump in pumps:
+                        pump.cancel()
 
     def behind(self) -> Sequence[tuple[str, int]]:
-        """Return the addresses and ports that take turns now."""
+        """Return the address and port of each current backend."""
         return [(address, self._port) for address in self._control_planes]
 
     async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
         servers = self.behind()
-        first = next(self._turn) % max(1, len(servers))
-        for address, port in sorted([*servers[first:], *servers[:first]], key=lambda each: not self._ready(each[0])):
+        first = next(self._counter) % max(1, len(servers))
+        in_order = sorted([*servers[first:], *servers[:first]], key=lambda server: not self._ready(server[0]))
+        for address, port in in_order:
             with contextlib.suppress(OSError):
                 return await asyncio.open_connection(address, port)
         return None
 
 
 async def balance(stack: StackFile, ready: Callable[[str], bool]) -> LoadBalancer:
-    """Put the load balancer of a stack in front of its control planes, where the stack does not make it itself."""
+    """Start the stack's load balancer on the addresses that the stack does not create itself."""
     balancer = LoadBalancer(stack.control_planes, ready=ready)
-    there = (address for address in stack.load_balancers if address not in stack.made_load_balancers)
-    for address in filter(loopback.answers, there):  # this computer may have no IPv6
+    external = (address for address in stack.load_balancers if address not in stack.made_load_balancers)
+    for address in filter(loopback.answers, external):  # the host may lack IPv6
         await balancer.listen(address, stack.endpoint_port)
     return balancer
 

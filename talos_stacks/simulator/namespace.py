@@ -1,11 +1,11 @@
-"""A sealed network for one run of the lab: a Linux network namespace where every address is this machine's own.
+"""Create and enter a lab's isolated network: a Linux network namespace in which every address is local.
 
-Owned here: making the namespace (with a user namespace where the caller is not root), its one route, the files that
-names are resolved from, and entering it again. Nothing inside reaches anything outside: the only interface is ``lo``.
-Uses the kernel's calls directly, so neither iproute2 nor util-linux is needed.
+Its only interface is ``lo``, so nothing inside can reach the outside. A mount namespace replaces the files for name
+resolution, and a user namespace is added if the caller is not root. System calls are made directly, so neither iproute2
+nor util-linux is needed.
 
-``python -m talos_stacks.simulator.namespace PID COMMAND ...`` runs a command inside the namespace of process PID; with ``PID:HANDLE``
-in the other network that this process has a handle of.
+``python -m talos_stacks.simulator.namespace PID COMMAND ...`` runs a command in the namespaces of process PID. With
+``PID:FD``, it enters the network namespace that the process has open as file descriptor FD.
 """
 
 import ctypes
@@ -22,21 +22,21 @@ CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x00020000, 0x10000000, 0x40000000
 MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
 LOOPBACK = ip_network("127.0.0.0/8")
 
-SWITCHES = {
+_BLOCKING_SYSCTLS = {
     "kernel/unprivileged_userns_clone": ("0", "sysctl -w kernel.unprivileged_userns_clone=1"),
     "kernel/apparmor_restrict_unprivileged_userns": ("1", "sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"),
     "user/max_user_namespaces": ("0", "sysctl -w user.max_user_namespaces=10000"),
     "user/max_net_namespaces": ("0", "sysctl -w user.max_net_namespaces=10000"),
 }
-"""Kernel settings that forbid namespaces: the value that does, and the command that lifts it."""
+"""Sysctls that forbid namespaces, each with the blocking value and the command that changes it."""
 
 
 class NamespaceError(Exception):
-    """A namespace that cannot be made or entered; the text says what to enable."""
+    """A namespace cannot be created or entered."""
 
 
 def obstacle() -> str | None:
-    """Return None where sealed namespaces can be made, else what stands in the way and how to lift it."""
+    """Return why isolated namespaces cannot be created and how to fix that, or None if they can."""
     if sys.platform != "linux":
         return "network namespaces need Linux; on macOS and Windows use a Linux virtual machine, a container or WSL 2"
     probe = subprocess.run(
@@ -44,20 +44,20 @@ def obstacle() -> str | None:
     )
     if probe.returncode == 0:
         return None
-    cures = [cure for name, (value, cure) in SWITCHES.items() if _sysctl(name) == value]
-    advice = f"as root: {'; '.join(cures)}" if cures else "in a container, start it with --privileged or SYS_ADMIN"
-    return f"the kernel refuses a network namespace ({probe.stderr.strip()}); {advice}"
+    fixes = [fix for name, (value, fix) in _BLOCKING_SYSCTLS.items() if _sysctl(name) == value]
+    advice = f"run as root: {'; '.join(fixes)}" if fixes else "start the container with --privileged or SYS_ADMIN"
+    return f"the kernel does not allow a network namespace ({probe.stderr.strip()}); {advice}"
 
 
 def needs_namespace(addresses: Sequence[IPv4Address | IPv6Address]) -> list[IPv4Address | IPv6Address]:
-    """Return those addresses that a machine without a namespace does not answer at."""
+    """Return the addresses that are only reachable in a namespace: those outside 127.0.0.0/8."""
     return [address for address in addresses if address not in LOOPBACK]
 
 
 def seal(files: Mapping[Path, Path]) -> None:
-    """Move this single-threaded process into a new sealed namespace where ``files`` (target: source) are other files.
+    """Move this single-threaded process into new isolated namespaces, and bind-mount ``files`` (target: source).
 
-    Raises NamespaceError when the kernel refuses.
+    Raises NamespaceError if the kernel denies it.
     """
     try:
         _unshare()
@@ -72,52 +72,56 @@ def seal(files: Mapping[Path, Path]) -> None:
 
 
 def enter(pid: int, outside: str = "") -> None:
-    """Move this single-threaded process into the namespaces of process ``pid``; the working directory stays.
+    """Move this single-threaded process into the namespaces of process ``pid``, keeping the working directory.
 
-    ``outside`` is the handle that the process has of another network to enter.
+    ``outside`` is that process's file descriptor for another network namespace, to enter instead of its own.
     """
-    here = Path.cwd()
-    places = {"user": "ns/user", "net": f"fd/{outside}" if outside else "ns/net", "mnt": "ns/mnt"}
+    cwd = Path.cwd()
+    paths = {"user": "ns/user", "net": f"fd/{outside}" if outside else "ns/net", "mnt": "ns/mnt"}
     try:
-        handles = [(kind, os.open(f"/proc/{pid}/{place}", os.O_RDONLY)) for kind, place in places.items()]
+        handles = [(kind, os.open(f"/proc/{pid}/{path}", os.O_RDONLY)) for kind, path in paths.items()]
         for kind, handle in handles:
             if not os.path.samestat(os.fstat(handle), Path(f"/proc/self/ns/{kind}").stat()):
                 call("setns", handle, 0)
             os.close(handle)
     except OSError as error:
-        raise NamespaceError(f"cannot enter the lab's namespace ({error}); is the lab still up?") from error
-    os.chdir(here)
+        raise NamespaceError(f"cannot enter the lab's namespace ({error}); is the lab still running?") from error
+    os.chdir(cwd)
 
 
-def lab_of(process: int | str) -> str:
-    """Return what identifies the lab that a process is in, or the system around all; raises OSError when it is gone.
+def lab_of(process: int | str, kind: str = "mnt") -> str:
+    """Return the id of a process's namespace, such as ``mnt:[4026531841]``. Raises OSError if it has exited.
 
-    It is what files the process sees: a lab may have two networks.
+    The mount namespace identifies a lab, because a lab may have two network namespaces.
     """
-    return str(Path(f"/proc/{process}/ns/mnt").readlink())
+    return str(Path(f"/proc/{process}/ns/{kind}").readlink())
 
 
 def inside(pid: int, outer: str) -> list[int]:
-    """Return the processes in the lab of ``pid`` that are neither its own, nor this one or what started it.
+    """Return the processes in the lab of simulator ``pid``, except its own process tree, the caller and its ancestors.
 
-    ``outer`` identifies what the lab was started from; a process that was never sealed has no company.
+    ``outer`` is the id of the namespace that the lab was started from, or "" if the lab is not isolated. A simulator
+    that is still in that namespace shares it with unrelated processes, so none are returned.
     """
+    if not outer:
+        return []
     try:
-        wanted = lab_of(pid)
+        lab = lab_of(pid)
+        # Compare namespaces of the same kind: the first release recorded the network namespace.
+        if lab_of(pid, outer.partition(":")[0]) == outer:
+            return []
     except OSError:
         return []
-    spared = set(_ancestors(os.getpid()))
-    if not outer or wanted == outer:
-        return []
-    found = []
+    excluded = set(_ancestors(os.getpid()))
+    pids = []
     for entry in Path("/proc").iterdir():
-        if entry.name.isdigit() and int(entry.name) not in spared:
+        if entry.name.isdigit() and int(entry.name) not in excluded:
             try:
-                if lab_of(entry.name) == wanted and pid not in _ancestors(int(entry.name)):
-                    found.append(int(entry.name))
-            except OSError:  # ended meanwhile, or another user's
+                if lab_of(entry.name) == lab and pid not in _ancestors(int(entry.name)):
+                    pids.append(int(entry.name))
+            except OSError:  # it has exited, or belongs to another user
                 continue
-    return found
+    return pids
 
 
 def _ancestors(pid: int) -> list[int]:
@@ -132,11 +136,11 @@ def _ancestors(pid: int) -> list[int]:
 
 
 def _unshare() -> None:
-    """Make the namespaces; only a caller without the right to do so needs a user namespace."""
+    """Create the namespaces. A user namespace is added only if the caller lacks the privilege without one."""
     if os.geteuid() == 0:
         try:
             return call("unshare", CLONE_NEWNET | CLONE_NEWNS)
-        except OSError:  # root of a container
+        except OSError:  # root in an unprivileged container
             pass
     user, group = os.geteuid(), os.getegid()
     call("unshare", CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS)
@@ -147,7 +151,7 @@ def _unshare() -> None:
 
 
 def call(name: str, *arguments: object) -> None:
-    """Make a call of the kernel that has no function in Python; raises OSError."""
+    """Call a libc function that Python does not wrap. Raises OSError."""
     library = ctypes.CDLL(None, use_errno=True)
     if getattr(library, name)(*arguments) != 0:
         code = ctypes.get_errno()
@@ -162,7 +166,7 @@ def _sysctl(name: str) -> str | None:
 
 
 def main(arguments: list[str]) -> int:
-    """Run a command inside; without arguments only find out whether a namespace can be made."""
+    """Run a command in a lab's namespaces. Without arguments, only test whether a namespace can be created."""
     try:
         if not arguments:
             seal({})

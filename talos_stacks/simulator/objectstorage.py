@@ -1,4 +1,4 @@
-"""The object storage of a cloud: versitygw, a real S3 service, where the stack's cloud has its own."""
+"""Run versitygw, a real S3 server, at the address of the cloud's object storage."""
 
 import asyncio
 import hashlib
@@ -11,31 +11,31 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import STORAGE_ADDRESS, StackFile
 
 PORT = 443
-_PACE = 0.05  # seconds between two looks
+_POLL_INTERVAL = 0.05  # seconds
 
 
 def keys(run: Run) -> dict[str, str]:
-    """Return the keys of this run by the names of their secrets: the service has to know them too."""
+    """Return the lab's Scaleway keys by secret name. They derive from its passphrase, so every process agrees."""
     digest = hashlib.sha256(run.passphrase.read_bytes()).hexdigest()
     return {"scalewayAccessKey": f"SCW{digest[:17].upper()}", "scalewaySecretKey": str(uuid.UUID(digest[32:]))}
 
 
 async def serve(run: Run, stack: StackFile, program: Path, certificate: Path) -> asyncio.subprocess.Process:
-    """Start the service with buckets in the folder of the run, and wait until it listens. Raises LabError."""
+    """Start the server with its buckets in the lab's folder, and wait until it listens. Raises LabError."""
     buckets, sidecar = (run.folder / name for name in ("buckets", "metadata-of-buckets"))
     for folder in (buckets, sidecar):
         folder.mkdir(exist_ok=True)
-    known, project = keys(run), stack.place.get("project")
+    secrets, project = keys(run), stack.place.get("project")
     options = {
-        "ROOT_ACCESS_KEY": f"{known['scalewayAccessKey']}@{project}",
-        "ROOT_SECRET_KEY": known["scalewaySecretKey"],
+        "ROOT_ACCESS_KEY": f"{secrets['scalewayAccessKey']}@{project}",
+        "ROOT_SECRET_KEY": secrets["scalewaySecretKey"],
         "VGW_PORT": f"{STORAGE_ADDRESS}:{PORT}",
         "VGW_REGION": stack.region,
         "VGW_CERT": str(certificate),
         "VGW_KEY": str(certificate),
     }
-    said = run.folder / "logs" / "object-storage.log"
-    with said.open("wb") as log:
+    log_path = run.folder / "logs" / "object-storage.log"
+    with log_path.open("wb") as log:
         process = await asyncio.create_subprocess_exec(
             *(program, "posix", "--sidecar", sidecar, buckets), env=os.environ | options, stdout=log, stderr=log
         )
@@ -43,8 +43,8 @@ async def serve(run: Run, stack: StackFile, program: Path, certificate: Path) ->
         try:
             _, writer = await asyncio.open_connection(STORAGE_ADDRESS, PORT)
         except OSError:
-            await asyncio.sleep(_PACE)
+            await asyncio.sleep(_POLL_INTERVAL)
         else:
             writer.close()
             return process
-    raise LabError(f"the object storage does not start: {said}")
+    raise LabError(f"the object storage server did not start; see {log_path}")

@@ -1,12 +1,11 @@
-"""The project as the lab's engine sees it: the real program, and a copy of the stack file with lab secrets.
+"""Write the lab's copy of the project: the real program, and stack files with generated secrets.
 
-The stack file in the checkout is never written. Every value that is encrypted there, and every secret that a platform
-or a patch asks for, gets a value made up for this run and encrypted with the run's own passphrase.
+The user's stack file is never modified. Every encrypted value in it, and every secret that a platform or a patch
+needs, is replaced with a random value encrypted with the lab's own passphrase.
 
-``python -m talos_stacks.simulator.project STACK`` writes the copy again after the stack file changed, and adds its new machines.
+``python -m talos_stacks.simulator.project STACK`` refreshes the copy after a change, and adds new machines.
 """
 
-import fcntl
 import re
 import secrets
 import sys
@@ -19,6 +18,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
 from talos_stacks.project import DATA, PROJECT
+from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator import control, plugins
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.objectstorage import keys
@@ -32,17 +32,17 @@ PLATFORM_SECRETS = {
     "openstack": {"openstackSecret": "{value}"},
     "proxmox": {"proxmoxApiToken": "lab@pve!talos={uuid}"},
 }
-"""Secrets that a platform needs, with the pattern of their values."""
-FORMS = {"scalewayClusterAccessKey": "SCW{key}", "scalewayClusterSecretKey": "{uuid}"}
-"""Secrets that patches ask for whose values have a form, with its pattern."""
-ASKED = re.compile(r"""\bsecret\(\s*(?:name\s*=\s*)?["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)""")
-ITS_OWN = tuple(f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "bootstrapToken"))
-"""Secrets of a form that no value made up here has, so a lab has none but what is set in it."""
+"""The secrets that each platform needs, with the template for their values."""
+_SECRET_FORMATS = {"scalewayClusterAccessKey": "SCW{key}", "scalewayClusterSecretKey": "{uuid}"}
+"""Templates for patch secrets whose values have a required format."""
+_SECRET_CALL = re.compile(r"""\bsecret\(\s*(?:name\s*=\s*)?["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)""")
+_NOT_GENERATED = tuple(f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "bootstrapToken"))
+"""Secrets that cannot be generated here. The copy has them only if they were set inside the lab."""
 ENCRYPTION_KEYS = ("secretsprovider", "encryptedkey", "encryptionsalt")
 
 
 def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
-    """Write Pulumi.yaml and the stack file into the run's project folder, and that of its foundation."""
+    """Write Pulumi.yaml, the stack file and its foundation's stack file into the lab's project folder."""
     project = _load(root / "Pulumi.yaml")
     project["main"] = str((root / str(project.get("main") or ".")).resolve())
     runtime = project.get("runtime")
@@ -51,46 +51,46 @@ def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
         options["virtualenv"] = str(root / options["virtualenv"])
     project["plugins"] = plugins.declared(run)
     _dump(project, run.project / "Pulumi.yaml")
-    for each in stack.layers:
-        _copy(each, run, root)
+    for layer in stack.layers:
+        _copy(layer, run, root)
 
 
 def _copy(stack: StackFile, run: Run, root: Path) -> None:
-    """Write a stack file with values that are made up for its secrets."""
+    """Write a copy of a stack file with generated secrets."""
     target = run.project / stack.path.name
-    earlier = _load(target) if target.exists() else {}
-    passphrase = Passphrase(run.passphrase.read_text(), earlier.get("encryptionsalt"))
-    wanted = asked(stack, root) | (keys(run) if stack.object_storage else {})
-    lab = LabSecrets(passphrase, earlier.get("config") or {}, wanted)
+    previous = _load(target) if target.exists() else {}
+    passphrase = Passphrase(run.passphrase.read_text(), previous.get("encryptionsalt"))
+    required = required_secrets(stack, root) | (keys(run) if stack.object_storage else {})
+    lab = LabSecrets(passphrase, previous.get("config") or {}, required)
     copy = _load(stack.path)
     for key in ENCRYPTION_KEYS:
         copy.pop(key, None)
     config = copy.setdefault("config", {})
-    for key in ITS_OWN:
+    for key in _NOT_GENERATED:
         config.pop(key, None)
     lab.replace_in(config)
-    config |= {key: made for key in ITS_OWN if (made := (earlier.get("config") or {}).get(key))}
-    make_up_machine_secrets(config)
-    make_machines(config)
+    config |= {key: value for key in _NOT_GENERATED if (value := (previous.get("config") or {}).get(key))}
+    replace_secrets_import(config)
+    drop_machine_imports(config)
     import_kubeadm(config, run, passphrase)
-    start_etcd(config, str(run.settings().get("snapshot") or ""))
-    for name, pattern in wanted.items():
+    set_etcd_source(config, str(run.settings().get("snapshot") or ""))
+    for name, pattern in required.items():
         config.setdefault(f"{PROJECT}:{name}", lab.secret((f"{PROJECT}:{name}",), pattern))
     copy["encryptionsalt"] = passphrase.state
     _dump(copy, target)
 
 
-def make_up_machine_secrets(config: dict[str, Any]) -> None:
-    """Let the lab's cluster generate its secrets where the stack imports those of a real one, unless LAB_IMPORT=yes."""
+def replace_secrets_import(config: dict[str, Any]) -> None:
+    """Generate machine secrets instead of importing a real cluster's, unless LAB_IMPORT=yes."""
     cluster: Any = config.get(f"{PROJECT}:cluster")
-    asked_for = cluster.get("secrets") if isinstance(cluster, dict) else None
-    if isinstance(asked_for, dict) and "importFrom" in asked_for and not chosen("LAB_IMPORT"):
-        del asked_for["importFrom"]
-        asked_for["generate"] = True
+    source = cluster.get("secrets") if isinstance(cluster, dict) else None
+    if isinstance(source, dict) and "importFrom" in source and not chosen("LAB_IMPORT"):
+        del source["importFrom"]
+        source["generate"] = True
 
 
-def make_machines(config: dict[str, Any]) -> None:
-    """Let the lab make the machines and volumes that the stack adopts, as it has none, unless LAB_IMPORT=yes."""
+def drop_machine_imports(config: dict[str, Any]) -> None:
+    """Create the machines and volumes that the stack would import, since the lab has none, unless LAB_IMPORT=yes."""
     cluster: Any = config.get(f"{PROJECT}:cluster")
     nodes = cluster.get("nodes") if isinstance(cluster, dict) and not chosen("LAB_IMPORT") else None
     for node in nodes if isinstance(nodes, list) else ():
@@ -102,7 +102,7 @@ def make_machines(config: dict[str, Any]) -> None:
 
 
 def import_kubeadm(config: dict[str, Any], run: Run, passphrase: Passphrase) -> None:
-    """Import the secrets of the lab's kubeadm cluster where it has one: those of the real one open nothing in there."""
+    """Import the secrets of the lab's kubeadm cluster, if there is one. The real cluster's would not work there."""
     cluster: Any = config.get(f"{PROJECT}:cluster")
     folder = run.folder / "kubeadm"
     if isinstance(cluster, dict) and folder.exists():
@@ -110,19 +110,19 @@ def import_kubeadm(config: dict[str, Any], run: Run, passphrase: Passphrase) -> 
         cluster["secrets"].pop("generate", None)
         token = (folder / "token").read_text().strip()
         config[f"{PROJECT}:bootstrapToken"] = {"secure": passphrase.encrypt(token)}
-        _waive_its_version(cluster, version_in(Path(run.settings()["kubernetes"])))
+        _waive_version_check(cluster, version_in(Path(run.settings()["kubernetes"])))
 
 
-def _waive_its_version(cluster: dict[str, Any], runs: str) -> None:
-    """Let the preflight pass, and say why, where the lab has not the minor version of the stack."""
-    old, wanted = cluster.get("kubeadm"), str((cluster.get("versions") or {}).get("kubernetes"))
-    if isinstance(old, dict) and wanted.rpartition(".")[0] != runs.rpartition(".")[0]:
-        waiver = {"check": "kubernetes-version", "object": runs, "reason": "the lab runs it on both kinds of machines"}
-        old["waivers"] = [*(old.get("waivers") or ()), waiver]
+def _waive_version_check(cluster: dict[str, Any], running: str) -> None:
+    """Waive the preflight's version check if the lab runs another Kubernetes minor version than the stack."""
+    kubeadm, requested = cluster.get("kubeadm"), str((cluster.get("versions") or {}).get("kubernetes"))
+    if isinstance(kubeadm, dict) and requested.rpartition(".")[0] != running.rpartition(".")[0]:
+        waiver = {"check": "kubernetes-version", "object": running, "reason": "the lab runs this version on all nodes"}
+        kubeadm["waivers"] = [*(kubeadm.get("waivers") or ()), waiver]
 
 
-def start_etcd(config: dict[str, Any], snapshot: str) -> None:
-    """Let the lab's etcd start from a snapshot that is rehearsed, from the stack's with LAB_RECOVER=yes, or empty."""
+def set_etcd_source(config: dict[str, Any], snapshot: str) -> None:
+    """Restore etcd from ``snapshot``, or from the stack's own snapshot with LAB_RECOVER=yes. Else start empty."""
     cluster: Any = config.get(f"{PROJECT}:cluster")
     if isinstance(cluster, dict) and snapshot:
         cluster["bootstrap"] = {"recoverFrom": snapshot}
@@ -131,16 +131,16 @@ def start_etcd(config: dict[str, Any], snapshot: str) -> None:
 
 
 class LabSecrets:
-    """Values made up for secrets; a value given once stays the same for the whole run."""
+    """Generates values for secrets. A value stays the same for the lifetime of the lab."""
 
-    def __init__(self, passphrase: Passphrase, earlier: Mapping[str, Any], patterns: Mapping[str, str]) -> None:
-        """Take over the encrypted values of ``earlier``, the configuration as written before; ``patterns`` by key."""
+    def __init__(self, passphrase: Passphrase, previous: Mapping[str, Any], patterns: Mapping[str, str]) -> None:
+        """Reuse the encrypted values in ``previous``, the last copy's config. ``patterns`` has templates by name."""
         self.passphrase = passphrase
         self._patterns = {f"{PROJECT}:{name}": pattern for name, pattern in patterns.items()}
-        self._earlier = earlier
+        self._previous = previous
 
     def replace_in(self, container: Any, path: tuple[str | int, ...] = ()) -> None:
-        """Put a lab value in the place of everything encrypted in ``container``, a mapping or a list."""
+        """Replace every encrypted value in a mapping or list, recursively."""
         entries = enumerate(container) if isinstance(container, list) else container.items()
         for key, value in list(entries):
             if isinstance(value, dict) and set(value) == {"secure"} and isinstance(value["secure"], str):
@@ -150,42 +150,46 @@ class LabSecrets:
 
     def secret(self, path: tuple[str | int, ...], pattern: str) -> dict[str, str]:
         """Return the encrypted lab value for the secret at ``path``."""
-        found: Any = self._earlier
+        value: Any = self._previous
         for step in path:
             try:
-                found = found[step]
+                value = value[step]
             except (KeyError, IndexError, TypeError):
-                found = None
+                value = None
                 break
-        if isinstance(found, dict) and isinstance(found.get("secure"), str):
-            return {"secure": found["secure"]}
-        made = {"value": f"lab-{secrets.token_hex(16)}", "uuid": uuid.uuid4(), "key": secrets.token_hex(9)[1:].upper()}
-        return {"secure": self.passphrase.encrypt(pattern.format(**made))}
+        if isinstance(value, dict) and isinstance(value.get("secure"), str):
+            return {"secure": value["secure"]}
+        fields = {
+            "value": f"lab-{secrets.token_hex(16)}",
+            "uuid": uuid.uuid4(),
+            "key": secrets.token_hex(9)[1:].upper(),
+        }
+        return {"secure": self.passphrase.encrypt(pattern.format(**fields))}
 
 
-def asked(stack: StackFile, root: Path) -> dict[str, str]:
-    """Return the secrets that the platform, patches and charts ask for by name, with the patterns of their values."""
+def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
+    """Return the secrets that the platform, patches and charts need, with the template for each value."""
     names = {**PLATFORM_SECRETS.get(stack.platform, {}), **dict.fromkeys(stack.passphrases, "{value}")}
     if not stack.cluster:
         return names
-    for template in (*sorted((root / "patches").rglob("*.j2")), stack.path):  # there are charts in the stack file
-        for name in ASKED.findall(template.read_text()):
-            names.setdefault(name, FORMS.get(name, "{value}"))
+    for template in (*sorted((root / "patches").rglob("*.j2")), stack.path):  # chart values use secret() too
+        for name in _SECRET_CALL.findall(template.read_text()):
+            names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
     return names
 
 
 def add_machines(stack: StackFile, run: Run) -> list[str]:
-    """Power on the machines that the stack file lists and the world does not have yet; return their names."""
-    # By address: a node under another name is still the machine that stands there.
-    there = {machine["address"] for machine in control.machines(at=run.socket)}
-    new = [hardware for hardware in stack.hardware() if hardware["address"] not in there]
+    """Create and power on the machines that are new in the stack file, and return their names."""
+    # Match by address, because a renamed node is still the same machine.
+    addresses = {machine["address"] for machine in control.machines(at=run.socket)}
+    new = [hardware for hardware in stack.hardware() if hardware["address"] not in addresses]
     for hardware in new:
         control.create_machine(hardware, at=run.socket)
     return [str(hardware["name"]) for hardware in new]
 
 
 def _yaml() -> YAML:
-    """Return a reader and writer that keeps quotes: the engine may read an unquoted off as false."""
+    """Return a round-trip parser that keeps quotes, because Pulumi may read an unquoted ``off`` as false."""
     yaml = YAML(typ="rt")
     yaml.preserve_quotes = True
     yaml.width = 1 << 30
@@ -194,30 +198,29 @@ def _yaml() -> YAML:
 
 def _load(path: Path) -> dict[str, Any]:
     try:
-        found = _yaml().load(path.read_text())
+        document = _yaml().load(path.read_text())
     except YAMLError as error:
         raise StackError(f"{path} is not YAML: {error}") from error
-    return found if isinstance(found, dict) else {}
+    return document if isinstance(document, dict) else {}
 
 
 def _dump(value: Any, path: Path) -> None:
-    unfinished = path.with_suffix(".new")
-    with unfinished.open("w") as file:
+    temporary = path.with_suffix(".new")
+    with temporary.open("w") as file:
         _yaml().dump(value, file)
-    unfinished.replace(path)
+    temporary.replace(path)
 
 
 def main(arguments: list[str]) -> int:
-    """Bring the run of a stack up to date with its stack file."""
+    """Update a running lab from its stack file."""
     run = Run(arguments[0])
     try:
         settings = run.settings()
         stack = read(run.stack, Path(settings["root"]))
         if settings["kubernetes"] and not built(stack.kubernetes):
-            # Nothing can be fetched in here.
-            raise LabError(f"Kubernetes {stack.kubernetes} is not built yet: `make rehearse STACK={run.stack}` does it")
-        with (run.folder / "project.lock").open("w") as lock:  # a command may start two engines at once
-            fcntl.flock(lock, fcntl.LOCK_EX)
+            # The isolated network has no access to downloads.
+            raise LabError(f"Kubernetes {stack.kubernetes} is not built yet; run `make rehearse STACK={run.stack}`")
+        with hold(run.folder / "project.lock"):  # a command may start two Pulumi processes at once
             write(stack, run, stack.path.parent)
             add_machines(stack, run)
     except (LabError, StackError, control.ControlError) as error:

@@ -1,4 +1,4 @@
-"""What the lab shows: the cluster that is up, where its credentials are, and what its machines do."""
+"""Format the lab's terminal output, and write the cluster's credentials to files."""
 
 import json
 import shutil
@@ -7,24 +7,26 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.findings import join_names, plural
+from talos_stacks.simulator import control
 from talos_stacks.simulator.run import Run
 
 CREDENTIALS = ("kubeconfig", "talosconfig")
-"""Outputs of the program that become files of the run."""
+"""The stack outputs that are written to files in the lab's folder."""
 CLIENTS = ("talosctl", "kubectl")
-"""Programs that use these files."""
+"""The clients that use those files."""
 
 
 def write_credentials(run: Run) -> list[Path]:
-    """Write the cluster's credentials from the stack's outputs, each readable by its owner alone."""
-    asked = subprocess.run(
+    """Write the kubeconfig and talosconfig from the stack's outputs, readable only by their owner."""
+    result = subprocess.run(
         [run.bin / "pulumi", "stack", "output", "--json", "--show-secrets"],
         env=run.environment(),
         capture_output=True,
         text=True,
         check=False,
     )
-    outputs = json.loads(asked.stdout) if asked.returncode == 0 else {}
+    outputs = json.loads(result.stdout) if result.returncode == 0 else {}
     written = []
     for name in CREDENTIALS:
         if isinstance(outputs.get(name), str):
@@ -37,65 +39,59 @@ def write_credentials(run: Run) -> list[Path]:
 
 
 def summary(run: Run, seconds: float, page: Path | None = None) -> str:
-    """Return what is said at the end of ``lab up``."""
-    from talos_stacks.simulator import control
-
+    """Return the text that is printed after a successful rehearsal."""
     argument = "" if run.stack == "lab" else f" STACK={run.stack}"
     machines = control.machines(at=run.socket)
-    lines = ["", table(machines), ""] if machines else []
+    lines = ["", _table(machines), ""] if machines else []
     lines += [f"{name:12} {run.folder / name}" for name in CREDENTIALS if (run.folder / name).exists()]
-    lines += [f"{'to look at':12} {page}"] if page else []
+    lines += [f"{'report':12} {page}"] if page else []
     lines += [
         "",
         f"The {'cluster' if machines else 'foundation'} of {run.stack} is up after {seconds:.0f} s. Next:",
-        f"  {'make lab-shell' + argument:32} a shell for {enumerated(clients())}",
-        f"  {'make lab-status' + argument:32} its machines and what went wrong",
-        f"  {f'make lab-down STACK={run.stack}':32} end it",
+        f"  {'make lab-shell' + argument:32} open a shell with {join_names(available_commands())}",
+        f"  {'make lab-status' + argument:32} show machines, faults and invariant violations",
+        f"  {f'make lab-down STACK={run.stack}':32} stop the lab",
     ]
-    if machines and (missing := [name for name in CLIENTS if name not in clients()]):
+    if machines and (missing := [name for name in CLIENTS if name not in available_commands()]):
         lines += [
             "",
-            f"Not on PATH: {enumerated(missing)}, to use the credentials above with. In that shell you can also use:",
-            f"  {f'.venv/bin/talos-stacks diff --stack {run.stack}':45} compare the machines with the stack",
+            f"Not on PATH: {join_names(missing)}, for use with the credentials above. In the lab's shell, try instead:",
+            f"  {f'talos-stacks diff --stack {run.stack}':32} compare the running machines with the stack",
         ]
     return "\n".join(lines)
 
 
-def clients() -> list[str]:
-    """Return the programs for a shell inside that are there; pulumi always is."""
-    return ["pulumi", *filter(shutil.which, CLIENTS)]
+def available_commands() -> list[str]:
+    """Return the commands that are available in the lab's shell. The lab itself provides the first two."""
+    return ["pulumi", "talos-stacks", *filter(shutil.which, CLIENTS)]
 
 
-def enumerated(names: Sequence[str]) -> str:
-    """Return names as a sentence has them."""
-    return " and ".join(filter(None, [", ".join(names[:-1]), names[-1]]))
-
-
-def status(run: Run, found: Mapping[str, Any]) -> str:
-    """Return what ``lab status`` shows of one world."""
-    lines = [f"lab of {run.stack}: {len(found['machines'])} machines, {found['events']} events in {run.journal}"]
-    lines.append(f"image factory {found['factory'] or 'cannot be reached by its name without a sealed network'}")
-    lines += ["", table(found["machines"])]
-    faults = [f"  {faults_line(name, on)}" for name, on in found["faults"].items() if on]
+def format_status(run: Run, status: Mapping[str, Any]) -> str:
+    """Format the output of ``talos-stacks-lab status`` for one lab."""
+    machines, events = plural(len(status["machines"]), "machine"), plural(status["events"], "event")
+    lines = [f"{run}: {machines}, {events} in {run.journal}"]
+    lines.append(f"Image Factory: {status['factory'] or 'unavailable; its hostname needs an isolated network'}")
+    lines += ["", _table(status["machines"])]
+    faults = [f"  {format_faults(name, active)}" for name, active in status["faults"].items() if active]
     lines += ["", "faults", *faults] if faults else []
-    violations = [f"  {_violation(entry)}" for entry in found["violations"]]
+    violations = [f"  {_violation(entry)}" for entry in status["violations"]]
     lines += ["", "violated invariants", *violations] if violations else ["", "no invariant was violated"]
     return "\n".join(lines)
 
 
-def table(machines: Sequence[Mapping[str, Any]]) -> str:
-    """Return machines as lines under a heading."""
+def _table(machines: Sequence[Mapping[str, Any]]) -> str:
+    """Format machines as a table with a header."""
     rows = [["NAME", "ADDRESS", "STATE", "ROLE", "TALOS", "ETCD", "VIP"], *(_row(machine) for machine in machines)]
-    return columns(rows)
+    return _align(rows)
 
 
-def machine_line(machine: Mapping[str, Any]) -> str:
-    """Return one machine as a line."""
-    return columns([_row(machine)])
+def format_machine(machine: Mapping[str, Any]) -> str:
+    """Format one machine as a table row."""
+    return _align([_row(machine)])
 
 
-def columns(rows: Sequence[Sequence[str]]) -> str:
-    """Return rows with aligned columns."""
+def _align(rows: Sequence[Sequence[str]]) -> str:
+    """Align rows in columns."""
     widths = [max(len(row[index]) for row in rows) for index in range(len(rows[0]))]
     return "\n".join(
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
@@ -115,13 +111,13 @@ def _row(machine: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def faults_line(machine: str, on: Mapping[str, Mapping[str, Any]]) -> str:
-    """Return the faults of a machine as a line."""
-    faults = (" ".join([name, *(f"{k}={v:g}" for k, v in arguments.items())]) for name, arguments in on.items())
+def format_faults(machine: str, active: Mapping[str, Mapping[str, Any]]) -> str:
+    """Format a machine's active faults as one line."""
+    faults = (" ".join([name, *(f"{k}={v:g}" for k, v in arguments.items())]) for name, arguments in active.items())
     return f"{machine}: {', '.join(faults) or 'no fault'}"
 
 
 def _violation(entry: Mapping[str, Any]) -> str:
-    rest = {key: value for key, value in entry.items() if key not in ("n", "at", "event", "machine", "invariant")}
-    detail = " ".join(f"{key}={value}" for key, value in rest.items())
+    details = {key: value for key, value in entry.items() if key not in ("n", "at", "event", "machine", "invariant")}
+    detail = " ".join(f"{key}={value}" for key, value in details.items())
     return f"{entry.get('at', '')} {entry.get('machine', '')} {entry.get('invariant', '')} {detail}".strip()

@@ -1,4 +1,4 @@
-"""One run of the lab: a folder ``.lab/<stack>/`` with everything that belongs to it, and the environment inside."""
+"""One run of a lab: its folder ``.lab/<stack>/``, its settings and the environment of commands inside it."""
 
 import hashlib
 import json
@@ -15,83 +15,92 @@ from typing import Any
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home
 
+FORMAT = 1
+"""The lab format, recorded in run.json. Labs of the earliest releases have none.
+
+Increment it when a running lab would break after an update: when the scripts in ``bin``, the control protocol or the
+keys of run.json change incompatibly.
+"""
 STACK_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
-"""What Pulumi takes for the name of a stack."""
+"""A valid Pulumi stack name."""
 SOCKET_PATH_LIMIT = 100
-"""Bytes; the kernel takes 107 on Linux and 103 on macOS."""
+"""In bytes. The kernel allows 107 on Linux and 103 on macOS."""
 TRUST = ("SSL_CERT_FILE", "CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE")
-"""Variables that name the CA certificates to trust."""
+"""The environment variables that name a CA bundle."""
 FOREIGN = (
     *("http_proxy", "https_proxy", "all_proxy", "no_proxy"),
     *("pulumi_config_passphrase", "pulumi_option_", "pulumi_access_token"),
 )
-"""How variables begin, in small letters, that are about the world outside: proxies, and how other stacks are run."""
+"""Lowercase prefixes of the variables that a lab does not inherit: proxies, and Pulumi settings for real stacks."""
 
 
 @dataclass(frozen=True)
 class Run:
-    """Where the parts of one run lie."""
+    """The files of one stack's lab. ``str()`` names the lab in messages."""
 
     stack: str
     home: Path = field(default_factory=home)
 
     def __post_init__(self) -> None:
-        """Refuse a name that is no stack's: the folder of that name is removed at the end."""
+        """Reject an invalid stack name, because the folder with that name is deleted later."""
         if not STACK_NAME.fullmatch(self.stack):
-            raise ValueError(f"{self.stack!r} is not the name of a stack")
+            raise ValueError(f"{self.stack!r} is not a valid stack name")
+
+    def __str__(self) -> str:
+        return f"the lab for stack {self.stack}"
 
     @property
     def folder(self) -> Path:
-        """The folder of the run."""
+        """The lab's folder."""
         return self.home / self.stack
 
     @property
     def project(self) -> Path:
-        """The project as the engine sees it: the real program, the stack file with lab secrets."""
+        """The project that Pulumi runs: the real program, with a stack file that has generated secrets."""
         return self.folder / "project"
 
     @property
     def bin(self) -> Path:
-        """What comes first on PATH inside."""
+        """The folder that is first on PATH inside the lab."""
         return self.folder / "bin"
 
     @property
     def journal(self) -> Path:
-        """The journal."""
+        """The event journal."""
         return self.folder / "journal.jsonl"
 
     @property
     def log(self) -> Path:
-        """What the world says of itself."""
+        """The simulator's stdout and stderr."""
         return self.folder / "world.log"
 
     @property
     def bundle(self) -> Path:
-        """The CA certificates to trust inside."""
+        """The CA bundle that is trusted inside the lab."""
         return self.folder / "ca.pem"
 
     @property
     def hosts(self) -> Path:
-        """What /etc/hosts is inside."""
+        """The file that is mounted as /etc/hosts inside the lab."""
         return self.folder / "hosts"
 
     @property
     def passphrase(self) -> Path:
-        """The file with the passphrase of the run's state."""
+        """The file with the passphrase for the lab's Pulumi secrets."""
         return self.folder / "passphrase"
 
     @property
     def backend(self) -> str:
-        """Where the engine keeps the state of the stack."""
+        """The URL of the lab's Pulumi backend."""
         return f"file://{self.folder / 'state'}"
 
     def lock(self, purpose: str) -> Path:
-        """The file that one process at a time holds for one purpose; beside the folder, which comes and goes."""
+        """Return the path of a lock file. It is outside the lab's folder, which may be deleted while it is held."""
         return self.home / f".{self.stack}.{purpose}.lock"
 
     @cached_property
     def socket(self) -> Path:
-        """The control socket; a long path to the checkout moves it to the temporary folder."""
+        """The control socket. It moves to the temporary folder if its path would be too long."""
         path = self.folder / "control.sock"
         if len(os.fsencode(path)) <= SOCKET_PATH_LIMIT:
             return path
@@ -99,22 +108,22 @@ class Run:
         return Path(tempfile.gettempdir()) / f"talos-stacks-{os.getuid()}" / f"{digest}.sock"
 
     def settings(self) -> dict[str, Any]:
-        """Return what the world was started with, empty where there is none: pid, sealed, etcd, speed, stack_file."""
+        """Return the contents of run.json, such as the PID and the start-up settings, or {} if there is no lab."""
         try:
-            found: dict[str, Any] = json.loads((self.folder / "run.json").read_text())
+            settings: dict[str, Any] = json.loads((self.folder / "run.json").read_text())
         except (OSError, ValueError):
             return {}
-        return found
+        return settings
 
     def save(self, **settings: object) -> None:
-        """Change some of the settings, all at once."""
+        """Merge settings into run.json atomically."""
         merged = self.settings() | settings
-        unfinished = self.folder / f".run.{os.getpid()}"
-        unfinished.write_text(json.dumps(merged, indent=1))
-        unfinished.replace(self.folder / "run.json")
+        temporary = self.folder / f".run.{os.getpid()}"
+        temporary.write_text(json.dumps(merged, indent=1))
+        temporary.replace(self.folder / "run.json")
 
     def create(self) -> None:
-        """Make the folder for its owner alone, with a passphrase of its own."""
+        """Create the lab's folder, accessible only by its owner, and generate its passphrase."""
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         for name in ("state", "home", "bin", "project", "logs"):
             (self.folder / name).mkdir(exist_ok=True)
@@ -124,15 +133,15 @@ class Run:
             self.passphrase.write_text(secrets.token_urlsafe(24))
 
     def remove(self) -> None:
-        """Remove everything the run left."""
+        """Delete the lab's folder and socket."""
         self.socket.unlink(missing_ok=True)
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def environment(self) -> dict[str, str]:
-        """Return the environment of a command inside."""
-        outer = {name: value for name, value in os.environ.items() if not name.lower().startswith(FOREIGN)}
-        return outer | {
-            "PATH": os.pathsep.join([str(self.bin), outer.get("PATH", os.defpath)]),
+        """Return the environment for a command inside the lab."""
+        inherited = {name: value for name, value in os.environ.items() if not name.lower().startswith(FOREIGN)}
+        return inherited | {
+            "PATH": os.pathsep.join([str(self.bin), inherited.get("PATH", os.defpath)]),
             "PULUMI_HOME": str(self.folder / "home"),
             "PULUMI_BACKEND_URL": self.backend,
             "PULUMI_CONFIG_PASSPHRASE_FILE": str(self.passphrase),
@@ -142,7 +151,7 @@ class Run:
             **dict.fromkeys(TRUST, str(self.bundle)),
             "KUBECONFIG": str(self.folder / "kubeconfig"),
             "TALOSCONFIG": str(self.folder / "talosconfig"),
-            # What programs note of their work, such as who got access: the lab's is no entry in the user's own audit.
+            # Keeps access granted in the lab out of the user's own audit log.
             "XDG_STATE_HOME": str(self.folder / "user-state"),
             "TALOS_STACKS_COPIES": str(self.project.resolve()),
             "TALOS_STACKS_SNAPSHOTS": str(self.folder.resolve() / "snapshots"),

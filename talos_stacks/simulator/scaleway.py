@@ -1,10 +1,10 @@
-"""Scaleway's API as far as the program and the plugin's stand-in ask it themselves."""
+"""The part of Scaleway's API that the program and the fake provider call directly."""
 
 import ssl
 from http import HTTPStatus
 from urllib.parse import parse_qs, urlsplit
 
-from talos_stacks.simulator.external_network import Outside
+from talos_stacks.simulator.external_network import ExternalNetwork
 from talos_stacks.simulator.fake_providers.cloud import users
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.gateways import Gateways
@@ -16,106 +16,106 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile
 
 _KINDS = {"ips": "address", "snapshots": "snapshot", "images": "image"}
-"""What the API calls the things of the plugin's stand-in."""
+"""Maps the API's collection names to the kinds in the fake provider's inventory."""
 _NOT_FOUND = Answer.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 
 
 class Api:
-    """Knows what the plugin's stand-in has made, which is in a file, and lets in who has the secret key of the run."""
+    """Serves the fake provider's inventory to clients that have the lab's secret key."""
 
     def __init__(self, run: Run, gateways: Gateways) -> None:
-        """Take the key that the stacks of a run have."""
-        self._made = made(run)
+        self._store = made(run)
         self._key = keys(run)["scalewaySecretKey"]
         self._gateways = gateways
 
     async def answer(self, request: Request) -> Answer:
-        """Answer one call."""
+        """Handle a request."""
         if request.headers.get("x-auth-token") != self._key:
             return Answer.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
         match request.method, url.path.split("/")[1:]:
             case "GET", ["vpc-gw", _, _, zone, "gateway-networks"]:
-                return self._routes(zone, *parse_qs(url.query)["private_network_ids"])
+                return self._list_gateway_networks(zone, *parse_qs(url.query)["private_network_ids"])
             case _, ["vpc-gw", *_]:
                 return await self._gateways.answer(request)
-            case "GET", [_, _, _, place, sort] if sort in _KINDS:
-                return self._listed(place, sort, parse_qs(url.query))
-            case "DELETE", [_, _, _, place, sort, identity] if sort in _KINDS:
-                return self._delete(f"{place}/{identity}")
+            case "GET", [_, _, _, location, collection] if collection in _KINDS:
+                return self._list(location, collection, parse_qs(url.query))
+            case "DELETE", [_, _, _, location, collection, resource_id] if collection in _KINDS:
+                return self._delete(f"{location}/{resource_id}")
         return _NOT_FOUND
 
-    def _listed(self, place: str, sort: str, wanted: dict[str, list[str]]) -> Answer:
-        """List what is in a private network, has a name and one of some tags, as far as that is asked for."""
-        networks = {f"{place}/{each}" for each in wanted.get("private_network_id", ())}
-        names, tags = wanted.get("name", ()), set(wanted.get("tags", ()))
-        found = [
+    def _list(self, location: str, collection: str, query: dict[str, list[str]]) -> Answer:
+        """List resources, filtered by private network, name and tags if the query has those."""
+        networks = {f"{location}/{item}" for item in query.get("private_network_id", ())}
+        names, tags = query.get("name", ()), set(query.get("tags", ()))
+        matches = [
             {
-                "id": identity.rpartition("/")[2],
-                **{key: thing[key] for key in ("name", "address", "tags") if key in thing},
+                "id": resource_id.rpartition("/")[2],
+                **{key: entry[key] for key in ("name", "address", "tags") if key in entry},
             }
-            for identity, thing in self._made.read()["things"].items()
-            if thing["kind"] == _KINDS[sort]
-            and identity.startswith(f"{place}/")
-            and (not networks or networks & {*thing["uses"]})
-            and (not names or thing["name"] in names)
-            and (not tags or tags & {*thing["tags"]})
+            for resource_id, entry in self._store.read()["things"].items()
+            if entry["kind"] == _KINDS[collection]
+            and resource_id.startswith(f"{location}/")
+            and (not networks or networks & {*entry["uses"]})
+            and (not names or entry["name"] in names)
+            and (not tags or tags & {*entry["tags"]})
         ]
-        return Answer.of({sort: found, "total_count": len(found)})
+        return Answer.of({collection: matches, "total_count": len(matches)})
 
-    def _routes(self, zone: str, wanted: str) -> Answer:
-        """List the gateways in a private network. One that was there before any run has a gateway with a route."""
-        things, network = self._made.read()["things"], f"{zone.rpartition('-')[0]}/{wanted}"
-        found = [
-            {"id": identity.rpartition("/")[2], "push_default_route": thing["routes"]}
-            for identity, thing in things.items()
-            if thing["kind"] == "gateway network" and network in thing["uses"]
+    def _list_gateway_networks(self, zone: str, network_id: str) -> Answer:
+        """List the gateways of a private network. A preexisting network has a gateway that pushes a default route."""
+        inventory, network = self._store.read()["things"], f"{zone.rpartition('-')[0]}/{network_id}"
+        matches = [
+            {"id": resource_id.rpartition("/")[2], "push_default_route": entry["routes"]}
+            for resource_id, entry in inventory.items()
+            if entry["kind"] == "gateway network" and network in entry["uses"]
         ]
-        if network not in things or things[network].get("routed"):
-            found.append({"id": wanted, "push_default_route": True})
-        return Answer.of({"gateway_networks": found, "total_count": len(found)})
+        if network not in inventory or inventory[network].get("routed"):
+            matches.append({"id": network_id, "push_default_route": True})
+        return Answer.of({"gateway_networks": matches, "total_count": len(matches)})
 
-    def _delete(self, identity: str) -> Answer:
-        """Delete what nothing needs."""
-        with self._made.change() as state:
-            if users(state["things"], identity):
+    def _delete(self, resource_id: str) -> Answer:
+        """Delete a resource, unless another one depends on it."""
+        with self._store.change() as state:
+            if users(state["things"], resource_id):
                 return Answer.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
-            return Answer(HTTPStatus.NO_CONTENT) if state["things"].pop(identity, None) else _NOT_FOUND
+            return Answer(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
 
 
 def made(run: Run) -> Store:
-    """Return what the plugin's stand-in has made in a run."""
+    """Return the fake provider's inventory for a lab."""
     return Store("scaleway", ("things",), run.folder / "scaleway.json")
 
 
 class Balancer(LoadBalancer):
-    """A load balancer that a run makes: it listens and leads to where its frontends and backends say, at any time."""
+    """A load balancer that the stack creates. It looks up its frontends and backends for every connection."""
 
-    def __init__(self, made: Store, address: str, port: int) -> None:
-        """Lead nowhere as long as nothing is made."""
+    def __init__(self, store: Store, address: str, port: int) -> None:
         super().__init__((), port)
-        self._made, self._address = made, address
+        self._store, self._address = store, address
 
     def behind(self) -> list[tuple[str, int]]:
-        """Return the servers of the backends behind this address and port."""
-        things = self._made.read()["things"]
-        frontends = (each for each in things.values() if (each["kind"], each.get("port")) == ("frontend", self._port))
-        found = ([things[needed] for needed in frontend["uses"]] for frontend in frontends)
+        """Return the backend servers of the frontends on this address and port."""
+        inventory = self._store.read()["things"]
+        frontends = (
+            item for item in inventory.values() if (item["kind"], item.get("port")) == ("frontend", self._port)
+        )
+        matches = ([inventory[dependency] for dependency in frontend["uses"]] for frontend in frontends)
         return [
             (server, backend["port"])
-            for balancer, backend in found
+            for balancer, backend in matches
             if balancer["address"] == self._address
             for server in backend["servers"]
         ]
 
 
 async def serve(run: Run, stack: StackFile, network: int, journal: Journal) -> None:
-    """Answer where the API and load balancers are, and let services that everybody reaches into the world outside."""
-    outside = Outside(network)
+    """Start the API and the load balancers, and expose the public services in the external network."""
+    external = ExternalNetwork(network)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
-    await WebServer(Api(run, Gateways(run, outside, journal)).answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
-    for balanced in stack.made_load_balancers:
-        await Balancer(made(run), balanced, stack.endpoint_port).listen(balanced, stack.endpoint_port)
+    await WebServer(Api(run, Gateways(run, external, journal)).answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
+    for address in stack.made_load_balancers:
+        await Balancer(made(run), address, stack.endpoint_port).listen(address, stack.endpoint_port)
     for address, port in stack.services:
-        await outside.lead(address, port, address, port)
+        await external.forward(address, port, address, port)

@@ -1,4 +1,4 @@
-"""What the Image Factory makes of a schematic: refuse what it does not know, write the rest canonically, hash it."""
+"""Validate, canonicalize and hash schematics as the Image Factory does."""
 
 import hashlib
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ OFFICIAL = frozenset(
 )
 """The official system extensions."""
 
-SHAPE: Mapping[str, Any] = {
+_SCHEMA: Mapping[str, Any] = {
     "overlay": {"image": str, "name": str, "options": dict},
     "customization": {
         "extraKernelArgs": [str],
@@ -28,15 +28,15 @@ SHAPE: Mapping[str, Any] = {
         "secureboot": {"includeWellKnownCertificates": bool},
     },
 }
-"""Every key a schematic can have, in the order of the canonical text."""
+"""All schematic keys and their types, in canonical order."""
 
 
 class SchematicError(Exception):
-    """A schematic the factory refuses."""
+    """An invalid schematic."""
 
 
 def canonical(text: str) -> str:
-    """Return the canonical YAML of a schematic: known keys in a fixed order, empty ones left out.
+    """Return a schematic's canonical YAML: keys in a fixed order, and empty values omitted.
 
     Raises SchematicError for unknown keys, wrong types and extensions that are not official.
     """
@@ -44,7 +44,7 @@ def canonical(text: str) -> str:
         raw = YAML(typ="safe", pure=True).load(text)
     except YAMLError as error:
         raise SchematicError(f"not YAML: {error}") from error
-    value = _ordered(raw if raw is not None else {}, SHAPE, "schematic")
+    value = _normalize(raw if raw is not None else {}, _SCHEMA, "schematic")
     value.setdefault("customization", {})
     extensions = value["customization"].get("systemExtensions", {}).get("officialExtensions", [])
     unknown = [name for name in extensions if name not in OFFICIAL]
@@ -62,18 +62,18 @@ def canonical(text: str) -> str:
 
 @cache
 def customization(text: str) -> Mapping[str, Any]:
-    """Return what a canonical schematic adds to Talos."""
-    found: Mapping[str, Any] = (YAML(typ="safe", pure=True).load(text) or {}).get("customization", {})
-    return found
+    """Return the ``customization`` section of a canonical schematic."""
+    section: Mapping[str, Any] = (YAML(typ="safe", pure=True).load(text) or {}).get("customization", {})
+    return section
 
 
 def extensions_in(text: str) -> tuple[str, ...]:
-    """Return the extensions that a canonical schematic asks for."""
+    """Return the system extensions of a canonical schematic."""
     return tuple(customization(text).get("systemExtensions", {}).get("officialExtensions", ()))
 
 
 def kernel_arguments_in(text: str) -> tuple[str, ...]:
-    """Return the kernel arguments that a canonical schematic asks for."""
+    """Return the extra kernel arguments of a canonical schematic."""
     return tuple(customization(text).get("extraKernelArgs", ()))
 
 
@@ -82,19 +82,19 @@ def identity(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def _ordered(value: Any, shape: Any, path: str) -> Any:
-    if isinstance(shape, dict):
+def _normalize(value: Any, schema: Any, path: str) -> Any:
+    if isinstance(schema, dict):
         if not isinstance(value, dict):
-            raise SchematicError(f"{path}: a mapping is wanted")
-        unknown = [str(key) for key in value if key not in shape]
+            raise SchematicError(f"{path}: expected a mapping")
+        unknown = [str(key) for key in value if key not in schema]
         if unknown:
             raise SchematicError(f"{path}: field {', '.join(unknown)} not found")
-        found = {key: _ordered(value[key], kind, f"{path}.{key}") for key, kind in shape.items() if key in value}
-        return {key: item for key, item in found.items() if item not in ({}, [], "", False, None)}
-    if isinstance(shape, list):
+        section = {key: _normalize(value[key], kind, f"{path}.{key}") for key, kind in schema.items() if key in value}
+        return {key: item for key, item in section.items() if item not in ({}, [], "", False, None)}
+    if isinstance(schema, list):
         if not isinstance(value, list):
-            raise SchematicError(f"{path}: a list is wanted")
-        return [_ordered(item, shape[0], f"{path}[{index}]") for index, item in enumerate(value)]
-    if not isinstance(value, shape):
-        raise SchematicError(f"{path}: {shape.__name__} is wanted")
+            raise SchematicError(f"{path}: expected a list")
+        return [_normalize(item, schema[0], f"{path}[{index}]") for index, item in enumerate(value)]
+    if not isinstance(value, schema):
+        raise SchematicError(f"{path}: expected {schema.__name__}")
     return value

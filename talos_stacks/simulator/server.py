@@ -1,4 +1,4 @@
-"""The control socket's other end: what can be asked of the world, and what the world owns."""
+"""The simulator's state, and the control socket that serves requests for it."""
 
 import asyncio
 import contextlib
@@ -21,15 +21,15 @@ from talos_stacks.simulator.registry import Registry
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 
-LARGEST_LINE = 1 << 20
-"""Bytes of a request."""
+_MAX_REQUEST_SIZE = 1 << 20
+"""The size limit of a request, in bytes."""
 
 
 class World:
-    """Everything that is simulated in one run."""
+    """All simulated machines of one lab, with their journal, faults and registry."""
 
     def __init__(self, run: Run, etcd: Path, etcdutl: Path, kubernetes: Path | None, speed: float) -> None:
-        """Begin empty; ``speed`` simulated seconds pass in a real one."""
+        """``speed`` is the number of simulated seconds per real second."""
         clock = Clock(speed)
         self.run = run
         self.journal = Journal(run.journal, clock)
@@ -38,88 +38,92 @@ class World:
         self.over = asyncio.Event()
         self.factory: str | None = None
         self.kubeadm: Cluster | None = None
-        self._waiting: dict[str, dict[str, Any]] = {}
-        self._world = MachineWorld(
+        self._replacements: dict[str, dict[str, Any]] = {}
+        self._simulation = MachineWorld(
             clock, self.journal, self.faults, etcd, run.folder / "machines", self.registry, etcdutl, kubernetes
         )
 
     @property
     def surroundings(self) -> MachineWorld:
-        """What all machines share."""
-        return self._world
+        """The environment that all machines share."""
+        return self._simulation
 
     async def place(self, hardware: dict[str, Any]) -> None:
-        """Put a machine where it stands; what is still one of kubeadm's boots Talos when its power was cut."""
-        if old := self._old_at(hardware["address"]):
-            self._waiting[old.name] = hardware
+        """Add a bare-metal machine. If a kubeadm machine has its address, Talos boots once that one is powered off."""
+        if kubeadm_machine := self._kubeadm_machine_at(hardware["address"]):
+            self._replacements[kubeadm_machine.name] = hardware
         else:
             await self.create(hardware)
 
     async def create(self, hardware: dict[str, Any], power: bool = True) -> dict[str, Any]:
-        """Make a machine and begin to boot it; one without an address asks the DHCP server."""
+        """Create a machine and start booting it. A machine without an address gets one from DHCP."""
         if hardware.get("mac") and not hardware.get("address"):
-            hardware = {**hardware, "address": self._leased(hardware["mac"])}
-        if old := self._old_at(str(hardware.get("address"))):
-            raise ValueError(f"address {hardware['address']} still belongs to machine {old.name}: cut its power first")
-        machine = Machine(Hardware.read(hardware), self._world)
+            hardware = {**hardware, "address": self._dhcp_address(hardware["mac"])}
+        if kubeadm_machine := self._kubeadm_machine_at(str(hardware.get("address"))):
+            raise ValueError(
+                f"address {hardware['address']} is in use by machine {kubeadm_machine.name}; power it off first"
+            )
+        machine = Machine(Hardware.read(hardware), self._simulation)
         if power:
             await machine.power_on()
         return machine.describe()
 
-    def _leased(self, mac: str) -> str:
-        """Return the address that is reserved for a MAC address, as the stack file has it now."""
-        found = read(self.run.stack, Path(self.run.settings()["root"])).reservations.get(mac.lower())
-        if not found:
-            raise ValueError(f"the DHCP server has no address for {mac}: no node has that mac in the stack file")
-        return found
+    def _dhcp_address(self, mac: str) -> str:
+        """Return the DHCP reservation for a MAC address, from the current stack file."""
+        address = read(self.run.stack, Path(self.run.settings()["root"])).reservations.get(mac.lower())
+        if not address:
+            raise ValueError(f"no DHCP reservation for {mac}: no node in the stack file has this MAC address")
+        return address
 
     async def delete(self, machine: str) -> bool:
-        """Destroy a machine; destroying one that is not there is fine."""
-        found = self._world.find(machine) or (self.kubeadm and self.kubeadm.find(machine))
-        if found:
-            await found.delete()
-        if isinstance(found, KubeadmMachine) and self.kubeadm:
-            self.kubeadm.machines.remove(found)
-            await self._succeed(found)
-        return found is not None
+        """Delete a machine, and return whether it existed."""
+        target = self._simulation.find(machine) or (self.kubeadm and self.kubeadm.find(machine))
+        if target:
+            await target.delete()
+        if isinstance(target, KubeadmMachine) and self.kubeadm:
+            self.kubeadm.machines.remove(target)
+            await self._boot_replacement(target)
+        return target is not None
 
     async def power(self, machine: str, state: str) -> dict[str, Any]:
-        """Turn a machine on or off, or cycle it."""
-        found = self._find(machine)
+        """Power a machine on or off, or power-cycle it."""
+        target = self._find(machine)
         if state not in ("on", "off", "cycle"):
-            raise ValueError(f"power is on, off or cycle, not {state!r}")
-        if state == "off" and isinstance(found, KubeadmMachine):
-            await found.shut_down()
+            raise ValueError(f"invalid power state {state!r}; use on, off or cycle")
+        if state == "off" and isinstance(target, KubeadmMachine):
+            await target.shut_down()
         elif state in ("off", "cycle"):
-            await found.power_off()
+            await target.power_off()
         if state in ("on", "cycle"):
-            self._refuse_taken(found)
-            await found.power_on()
-        return (await self._succeed(found) if state == "off" else None) or found.describe()
+            self._check_address_free(target)
+            await target.power_on()
+        return (await self._boot_replacement(target) if state == "off" else None) or target.describe()
 
     async def join(self, machine: str) -> dict[str, Any]:
-        """Have a machine of kubeadm's join as a new one, also in place of a node with its address that was reset."""
-        found = self._find(machine)
-        if not isinstance(found, KubeadmMachine):
-            raise ValueError(f"{found.name} is no machine of kubeadm's")
-        successor = self._world.find(found.node.address)
+        """Rejoin a kubeadm machine as a new node. It replaces a Talos machine at its address that has been reset."""
+        target = self._find(machine)
+        if not isinstance(target, KubeadmMachine):
+            raise ValueError(f"{target.name} is not a kubeadm machine")
+        successor = self._simulation.find(target.node.address)
         if successor and successor.describe()["stage"] == "maintenance":
             await successor.delete()
-        self._refuse_taken(found)
-        await found.join()
-        return found.describe()
+        self._check_address_free(target)
+        await target.join()
+        return target.describe()
 
     async def fault(self, machine: str, fault: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """Switch a fault on; return what is on then."""
-        found = self._find(machine)
-        if why := misplaced(fault, kubeadm=isinstance(found, KubeadmMachine), pods=self._world.kubernetes is not None):
-            raise ValueError(f"{found.name}: {why}")
-        name = found.name
+        """Inject a fault, and return the machine's active faults."""
+        target = self._find(machine)
+        if reason := misplaced(
+            fault, kubeadm=isinstance(target, KubeadmMachine), pods=self._simulation.kubernetes is not None
+        ):
+            raise ValueError(f"{target.name}: {reason}")
+        name = target.name
         self.faults.set(name, fault, **arguments)
         return {"name": name, "faults": self.faults.active(name)}
 
     async def clear(self, machine: str, fault: str | None = None) -> dict[str, Any]:
-        """Switch a fault off, or all; return what is on then."""
+        """Clear one fault or all, and return the machine's active faults."""
         name = self._find(machine).name
         self.faults.clear(name, fault)
         return {"name": name, "faults": self.faults.active(name)}
@@ -129,95 +133,99 @@ class World:
         return [machine.describe() for machine in self._all()]
 
     def is_ready(self, address: str) -> bool:
-        """Tell whether the Kubernetes API of a machine is ready, as a load balancer that asks /readyz knows."""
-        old, machine = self._old_at(address), self._world.find(address)
-        kubeapi = old.control_plane if old else machine and machine.session and machine.session.kubeapi
+        """Return whether the API server at an address would pass a load balancer's /readyz check."""
+        kubeadm_machine, machine = self._kubeadm_machine_at(address), self._simulation.find(address)
+        kubeapi = (
+            kubeadm_machine.control_plane
+            if kubeadm_machine
+            else machine and machine.session and machine.session.kubeapi
+        )
         return bool(kubeapi and kubeapi.running)
 
     async def status(self) -> dict[str, Any]:
-        """Describe the world."""
-        found = await self.machines()
+        """Return the status of the lab."""
+        machines = await self.machines()
         return {
             "pid": os.getpid(),
             "factory": self.factory,
-            "machines": found,
-            "faults": {machine["name"]: self.faults.active(machine["name"]) for machine in found},
+            "machines": machines,
+            "faults": {machine["name"]: self.faults.active(machine["name"]) for machine in machines},
             "violations": self.journal.violations(),
             "events": len(self.journal.entries),
         }
 
     async def shutdown(self) -> None:
-        """Begin to end."""
+        """Request the shutdown."""
         self.over.set()
 
     async def end(self) -> None:
-        """Power everything off."""
-        self._world.invariants.off()
+        """Power off all machines and close the journal."""
+        self._simulation.invariants.off()
         if self.kubeadm:
             await self.kubeadm.stop()
-        await self._world.stop()
+        await self._simulation.stop()
         self.journal.close()
 
     def _all(self) -> list[MachineView | KubeadmMachine]:
-        return [*(self.kubeadm.machines if self.kubeadm else ()), *self._world.machines.values()]
+        return [*(self.kubeadm.machines if self.kubeadm else ()), *self._simulation.machines.values()]
 
-    async def _succeed(self, machine: MachineView | KubeadmMachine) -> dict[str, Any] | None:
-        """Boot Talos where an old machine stood, if it is to become one of Talos's; return what is there then."""
-        hardware = self._waiting.get(machine.name)
-        return await self.create(hardware) if hardware and not self._world.find(hardware["address"]) else None
+    async def _boot_replacement(self, machine: MachineView | KubeadmMachine) -> dict[str, Any] | None:
+        """Boot the Talos machine that replaces a kubeadm machine, if there is one, and return its description."""
+        hardware = self._replacements.get(machine.name)
+        return await self.create(hardware) if hardware and not self._simulation.find(hardware["address"]) else None
 
-    def _old_at(self, address: str) -> KubeadmMachine | None:
-        old = self.kubeadm.find(address) if self.kubeadm else None
-        return old if old and old.stage != "off" else None
+    def _kubeadm_machine_at(self, address: str) -> KubeadmMachine | None:
+        kubeadm_machine = self.kubeadm.find(address) if self.kubeadm else None
+        return kubeadm_machine if kubeadm_machine and kubeadm_machine.stage != "off" else None
 
-    def _refuse_taken(self, machine: MachineView | KubeadmMachine) -> None:
-        """An old machine does not come back where another one has taken its place."""
-        if isinstance(machine, KubeadmMachine) and (other := self._world.find(machine.node.address)):
-            raise ValueError(f"{machine.name} stays off: its address {machine.node.address} is {other.name}'s now")
+    def _check_address_free(self, machine: MachineView | KubeadmMachine) -> None:
+        """Raise ValueError if a Talos machine has taken over this kubeadm machine's address."""
+        if isinstance(machine, KubeadmMachine) and (other := self._simulation.find(machine.node.address)):
+            raise ValueError(f"cannot power on {machine.name}: {other.name} now has its address {machine.node.address}")
 
     def _find(self, name: str) -> MachineView | KubeadmMachine:
-        found = self._world.find(name) or (self.kubeadm and self.kubeadm.find(name))
-        if not found:
+        target = self._simulation.find(name) or (self.kubeadm and self.kubeadm.find(name))
+        if not target:
             names = ", ".join(sorted(machine.name for machine in self._all()))
-            raise ValueError(f"there is no machine {name}; there are: {names or 'none'}")
-        return found
+            raise ValueError(f"unknown machine {name}; machines in this lab: {names or 'none'}")
+        return target
 
 
-async def listen(world: World, path: Path) -> asyncio.Server:
-    """Answer at ``path``, for the owner alone."""
-    requests: dict[str, Callable[..., Awaitable[Any]]] = {
-        "machines": world.machines,
-        "create": world.create,
-        "delete": world.delete,
-        "power": world.power,
-        "join": world.join,
-        "fault": world.fault,
-        "clear": world.clear,
-        "status": world.status,
-        "shutdown": world.shutdown,
+async def listen(simulator: World, path: Path) -> asyncio.Server:
+    """Serve control requests on a Unix socket that only its owner can access."""
+    handlers: dict[str, Callable[..., Awaitable[Any]]] = {
+        "machines": simulator.machines,
+        "create": simulator.create,
+        "delete": simulator.delete,
+        "power": simulator.power,
+        "join": simulator.join,
+        "fault": simulator.fault,
+        "clear": simulator.clear,
+        "status": simulator.status,
+        "shutdown": simulator.shutdown,
     }
 
-    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(ConnectionError, ValueError):
             while line := await reader.readline():
-                writer.write(json.dumps(await respond(requests, line), default=str).encode() + b"\n")
+                writer.write(json.dumps(await respond(handlers, line), default=str).encode() + b"\n")
                 await writer.drain()
         writer.close()
 
     path.unlink(missing_ok=True)
-    server = await asyncio.start_unix_server(answer, path, limit=LARGEST_LINE)
+    server = await asyncio.start_unix_server(serve_connection, path, limit=_MAX_REQUEST_SIZE)
     path.chmod(0o600)
     return server
 
 
-async def respond(requests: dict[str, Callable[..., Awaitable[Any]]], line: bytes) -> dict[str, Any]:
-    """Carry one request out; what is wrong with it becomes the answer."""
+async def respond(handlers: dict[str, Callable[..., Awaitable[Any]]], line: bytes) -> dict[str, Any]:
+    """Handle one request. Any exception becomes an error response."""
     try:
-        question = json.loads(line)
-        name = question.pop("request", None)
-        if name not in requests:
-            return {"error": f"the lab does not know the request {name!r}; it knows {', '.join(requests)}"}
-        return {"result": await requests[name](**question)}
+        arguments = json.loads(line)
+        name = arguments.pop("request", None)
+        if name not in handlers:
+            return {"error": f"unknown request {name!r}; valid requests: {', '.join(handlers)}"}
+        return {"result": await handlers[name](**arguments)}
     except (ValueError, TypeError, AttributeError) as error:
         return {"error": str(error)}
     except Exception as error:

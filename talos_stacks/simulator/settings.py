@@ -1,79 +1,64 @@
-"""The variables that say how a lab runs. A value that is not known is an error: in silence it would be the default."""
+"""Read the LAB_* environment variables. An unknown value is an error, so that a typo never selects the default."""
 
 import contextlib
 import math
 import os
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 from talos_stacks.project import find_project
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.reading import GIVEN, given
 
 HOME = "LAB_HOME"
-"""The variable that moves the runs elsewhere."""
+"""The variable that overrides the folder for all labs."""
 SPEED = 20.0
-"""Simulated seconds in a real one, unless LAB_SPEED says otherwise."""
-KNOWN = {
-    "LAB_PLUGINS": ("real", "use the stand-in for the Talos provider"),
-    "LAB_NETWORK": ("loopback", "seal the network where that is possible"),
-    "LAB_KUBERNETES": ("real", "use the small API server"),
-    "LAB_IMPORT": ("yes", "make machine secrets up"),
+"""The default for LAB_SPEED, in simulated seconds per real second."""
+_SWITCHES = {
+    "LAB_PLUGINS": ("real", "use the fake Talos provider"),
+    "LAB_NETWORK": ("loopback", "use an isolated network where possible"),
+    "LAB_KUBERNETES": ("real", "use the mini API server"),
+    "LAB_IMPORT": ("yes", "generate machine secrets"),
     "LAB_RECOVER": ("yes", "start with an empty etcd"),
 }
-"""The one value of each variable, and what is done without it."""
+"""Each on/off variable, with the value that enables it and the behavior when it is unset."""
 
 
 def chosen(variable: str) -> bool:
-    """Tell whether a variable has its one value; raises LabError when it has another."""
-    value, otherwise = KNOWN[variable]
-    said = os.environ.get(variable)
-    if said not in (None, "", value):
-        raise LabError(f"{variable} is {said!r}; it can be {value!r}, or left out to {otherwise}")
-    return said == value
+    """Return whether an on/off variable is enabled. Raises LabError for an unknown value."""
+    value, default = _SWITCHES[variable]
+    text = os.environ.get(variable)
+    if text not in (None, "", value):
+        raise LabError(f"{variable} is {text!r}; set it to {value!r}, or unset it to {default}")
+    return text == value
 
 
 def speed() -> float:
-    """Return how fast simulated time goes; raises LabError for a LAB_SPEED that is none."""
+    """Return the simulated seconds per real second. Raises LabError for an invalid LAB_SPEED."""
     text = os.environ.get("LAB_SPEED") or str(SPEED)
     with contextlib.suppress(ValueError):
-        found = float(text)
-        if 0 < found < math.inf:
-            return found
-    raise LabError(f"LAB_SPEED is {text!r}; it must be a number above 0: simulated seconds per real second")
+        number = float(text)
+        if 0 < number < math.inf:
+            return number
+    raise LabError(f"LAB_SPEED is {text!r}; it must be a positive number of simulated seconds per real second")
 
 
 def home() -> Path:
-    """Return the folder of the runs; raises LabError for a LAB_HOME that can be none."""
-    said = os.environ.get(HOME) or str(find_project() / ".lab")
+    """Return the folder that contains all labs. Raises LabError for an unusable LAB_HOME."""
+    text = os.environ.get(HOME) or str(find_project() / ".lab")
     try:
-        found = Path(said).resolve()
-        there = next(path for path in (found, *found.parents) if path.exists())
-        reason = "" if there.is_dir() else f"{there} is a file"
-    except (OSError, RuntimeError) as error:  # RuntimeError: links that lead to themselves
-        reason = getattr(error, "strerror", None) or "its links lead to themselves"
-    if not reason and os.pathsep in said:
-        reason = f"PATH cannot hold a {os.pathsep!r}"
+        folder = Path(text).resolve()
+        ancestor = next(path for path in (folder, *folder.parents) if path.exists())
+        reason = "" if ancestor.is_dir() else f"{ancestor} is a file"
+    except (OSError, RuntimeError) as error:  # RuntimeError is a symlink loop
+        reason = getattr(error, "strerror", None) or "it is a symlink loop"
+    if not reason and os.pathsep in text:
+        reason = f"a folder on PATH cannot contain {os.pathsep!r}"
     if reason:
-        raise LabError(f"{HOME} is {said!r}: {reason}; name a folder, or leave it out for .lab/ beside the stack files")
-    return found
+        raise LabError(f"{HOME} is {text!r}: {reason}; set it to a folder, or unset it to use .lab/ in the project")
+    return folder
 
 
 def check() -> None:
-    """Raise LabError for the first variable whose value is not known."""
-    for variable in KNOWN:
+    """Raise LabError for the first variable that has an invalid value."""
+    for variable in _SWITCHES:
         chosen(variable)
     speed()
-
-
-def ignored(started: Mapping[str, Any]) -> list[str]:
-    """Return the settings of now that a lab which was started with the settings ``started`` does not follow."""
-    otherwise = {
-        "LAB_PLUGINS": chosen("LAB_PLUGINS") and not started.get("real_plugins"),
-        "LAB_NETWORK": chosen("LAB_NETWORK") and bool(started.get("sealed")),
-        "LAB_KUBERNETES": chosen("LAB_KUBERNETES") and not started.get("kubernetes"),
-        GIVEN: bool(os.environ.get(GIVEN)) and given() != started.get("kubeadm"),
-        "LAB_SPEED": bool(os.environ.get("LAB_SPEED")) and speed() != started.get("speed"),
-    }
-    return [f"{variable}={os.environ[variable]}" for variable, differs in otherwise.items() if differs]

@@ -1,6 +1,6 @@
-"""What the lab reads of a stack file: only what a real world would notice, that is names, addresses and disks.
+"""Read the physical facts from a stack file: names, addresses and disks.
 
-What the file means is the program's business, so anything odd is passed over here and refused there.
+Validation is the program's job, so invalid content is skipped here.
 """
 
 import re
@@ -20,70 +20,70 @@ API_PORT = 6443
 TALOS_PORT = 50000
 ETCD_PORTS = (2379, 2380)
 FACTORY_ADDRESS = "192.0.2.1"
-"""Where names of the Image Factory lead inside the namespace: an address kept for documentation."""
+"""The Image Factory's address in the lab. This and the following addresses are reserved for documentation."""
 CLOUD_ADDRESS = "192.0.2.4"
-"""Where the name of the identity service of OpenStack leads."""
+"""The address of OpenStack's identity service."""
 NOWHERE_ADDRESS = "192.0.2.2"
-"""Where other names lead: nothing listens there."""
+"""The address of all other hostnames. Nothing listens there."""
 STORAGE_ADDRESS = "192.0.2.3"
-"""Where the name of a cloud's object storage leads."""
+"""The address of the cloud's object storage."""
 SCALEWAY, SCALEWAY_ADDRESS = "api.scaleway.com", "192.0.2.5"
-"""The name of Scaleway's API, and where it leads."""
+"""The hostname and address of Scaleway's API."""
 HTTPS = 443
 
 
 class StackError(Exception):
-    """A stack file the lab can make no world of."""
+    """The stack file is missing or unreadable."""
 
 
 @dataclass(frozen=True)
 class StackFile:
-    """The facts of one stack file."""
+    """The parts of a stack file that the simulator needs."""
 
     name: str
     path: Path
     cluster: Mapping[str, Any] = field(repr=False)
-    """The topology as it stands in the file, with an entry for each node."""
+    """The raw topology, with node ranges expanded."""
     foundation: Mapping[str, Any] = field(default_factory=dict, repr=False)
-    """What stands before it, or alone."""
+    """The raw foundation, which a stack may have with or without a cluster."""
 
     @property
     def layers(self) -> "tuple[StackFile, ...]":
-        """This stack, after the one with the foundation that its cluster stands on, where that is another one."""
+        """The stacks to deploy, in order: the foundation's stack if it is a separate one, then this stack."""
         name = str(mapping(self.cluster.get("platform")).get("foundation") or self.name)
         return (self,) if name == self.name else (read(name, self.path.parent), self)
 
     @property
     def place(self) -> Mapping[str, Any]:
-        """What says in which ``project`` and ``zone`` of a cloud everything is."""
+        """The section that has the cloud's ``project`` and ``zone``."""
         return mapping(self.cluster.get("platform")) if self.cluster else self.foundation
 
     @property
     def platform(self) -> str:
-        """The platform's kind, empty where the file does not say. Foundations are on Scaleway."""
+        """The platform kind, or "" if there is none. Foundations are always on Scaleway."""
         if self.foundation and not self.cluster:
             return "scaleway"
         return str(self.place.get("kind", ""))
 
     @property
     def has_door(self) -> bool:
-        """Whether its machines are reached through a gateway, by who is not in their network."""
+        """Whether clients outside the private network reach the nodes through gateway port forwards."""
         return bool(mapping(mapping(self.cluster.get("platform")).get("talosApi")).get("open"))
 
     @property
     def services(self) -> list[tuple[str, int]]:
-        """The addresses and ports of what its cloud and the Image Factory offer to everybody."""
-        factory = str(_parse(_host(self.factory)) or FACTORY_ADDRESS)
+        """The address and port of each public service: the Image Factory, object storage and Scaleway's API."""
+        factory = str(_parse_address(_host(self.factory)) or FACTORY_ADDRESS)
         return [(factory, self.factory_port), (STORAGE_ADDRESS, HTTPS), (SCALEWAY_ADDRESS, HTTPS)]
 
     @property
     def region(self) -> str:
-        """The region of a cloud that has object storage, which boot images come through; empty on other platforms."""
+        """The Scaleway region, whose object storage is used to import boot images. Empty on other platforms."""
         return str(self.place.get("zone", "")).rpartition("-")[0] if self.platform == "scaleway" else ""
 
     @property
     def object_storage(self) -> str:
-        """The host name of that object storage."""
+        """The hostname of the region's object storage. Empty on other platforms."""
         return f"s3.{self.region}.scw.cloud" if self.region else ""
 
     @property
@@ -98,87 +98,89 @@ class StackFile:
 
     @property
     def cloud_address(self) -> str:
-        """Where that service is in the lab."""
-        return str(_parse(_host(self.identity_service)) or CLOUD_ADDRESS)
+        """The address of OpenStack's identity service in the lab."""
+        return str(_parse_address(_host(self.identity_service)) or CLOUD_ADDRESS)
 
     @property
     def openstack_region(self) -> str:
-        """The region of OpenStack."""
+        """The OpenStack region."""
         return str(mapping(self.cluster.get("platform")).get("region", ""))
 
     @property
     def kubernetes(self) -> str:
-        """The version of Kubernetes, such as v1.35.4."""
+        """The Kubernetes version, such as v1.35.4."""
         return str(mapping(self.cluster.get("versions")).get("kubernetes", ""))
 
     @property
     def nodes(self) -> list[Mapping[str, Any]]:
-        """The entries of the node list that have a name and an address: the first one, where there are several."""
+        """The nodes that have a name and an address. A dual-stack node has only its first address here."""
         return _machines(self.cluster.get("nodes"))
 
     @property
     def reservations(self) -> dict[str, str]:
-        """The addresses that the DHCP server in front of its machines gives, by MAC address in small letters."""
+        """The DHCP reservations: addresses by lowercase MAC address."""
         return {str(node["mac"]).lower(): str(node["address"]) for node in self.nodes if node.get("mac")}
 
     @property
     def passphrases(self) -> list[str]:
-        """The names of the secrets that open disks of its machines."""
-        found = (mapping(node.get("diskEncryption")).get("passphrase") for node in self.nodes)
-        return [str(name) for name in found if name]
+        """The names of the secrets that hold disk encryption passphrases."""
+        names = (mapping(node.get("diskEncryption")).get("passphrase") for node in self.nodes)
+        return [str(name) for name in names if name]
 
     @property
     def kubeadm(self) -> list[Mapping[str, Any]]:
-        """The machines of the kubeadm cluster that was there before, as ``nodes`` has them; none for most stacks."""
+        """The nodes of the kubeadm cluster to migrate from, in the format of ``nodes``. Empty for most stacks."""
         return _machines(mapping(self.cluster.get("kubeadm")).get("nodes"))
 
     @property
     def addresses(self) -> list[IPv4Address | IPv6Address]:
-        """Every address that something must answer at."""
+        """All addresses that must be reachable in the lab."""
         hosts = [*self.vips, _host(self.factory), _host(str(self.cluster.get("endpoint", ""))), *self.load_balancers]
         machines = [entry["address"] for entry in self.kubeadm] + [
-            address for entry in _named(self.cluster.get("nodes")) for address in _listed(entry["address"])
+            address for entry in _valid_nodes(self.cluster.get("nodes")) for address in _as_list(entry["address"])
         ]
-        return [address for host in [*machines, *hosts] if (address := _parse(host))]
+        return [address for host in [*machines, *hosts] if (address := _parse_address(host))]
 
     @property
     def vips(self) -> list[str]:
-        """The addresses that the control planes share."""
-        return _listed(mapping(self.cluster.get("network")).get("vip"))
+        """The virtual IPs of the control plane."""
+        return _as_list(mapping(self.cluster.get("network")).get("vip"))
 
     @property
     def load_balancers(self) -> list[str]:
         """The addresses of the load balancer in front of the Kubernetes API."""
-        found = mapping(self.cluster.get("apiServer")).get("loadBalancers")
-        parsed = [_parse(str(address)) for address in found] if isinstance(found, list) else []
+        configured = mapping(self.cluster.get("apiServer")).get("loadBalancers")
+        parsed = [_parse_address(str(address)) for address in configured] if isinstance(configured, list) else []
         return [str(address) for address in parsed if address]
 
     @property
     def made_load_balancers(self) -> list[str]:
-        """Those of them that a run makes at Scaleway: in the network of the machines."""
+        """The load balancer addresses that the stack creates itself on Scaleway: those in the node network."""
         if self.platform != "scaleway" or not self.place.get("loadBalancer"):
             return []
-        found = map(_network, _listed(mapping(self.cluster.get("network")).get("nodes")))
-        networks = [network for network in found if network]
-        return [each for each in self.load_balancers if any(ip_address(each) in network for network in networks)]
+        parsed = map(_network, _as_list(mapping(self.cluster.get("network")).get("nodes")))
+        networks = [network for network in parsed if network]
+        return [
+            address for address in self.load_balancers if any(ip_address(address) in network for network in networks)
+        ]
 
     @property
     def endpoint_port(self) -> int:
-        """The port of the Kubernetes API as everybody reaches it."""
+        """The port of the cluster endpoint."""
         return _port(str(self.cluster.get("endpoint", ""))) or API_PORT
 
     @property
     def endpoint_host(self) -> str:
-        """The host of the Kubernetes API as everybody reaches it."""
+        """The host of the cluster endpoint."""
         return _host(str(self.cluster.get("endpoint", ""))) or next(iter([*self.vips, *self.control_planes]), "")
 
     @property
     def control_planes(self) -> list[str]:
-        """The addresses of the control planes, kubeadm's first."""
+        """The addresses of the control plane nodes, with the kubeadm nodes first."""
         types = {"controlplane": "controlplane", **machine_types(self.cluster)}
-        known = [*self.kubeadm, *self.nodes]
-        found = [str(entry["address"]) for entry in known if types.get(str(entry.get("role"))) == "controlplane"]
-        return list(dict.fromkeys(found))
+        nodes = [*self.kubeadm, *self.nodes]
+        addresses = [str(entry["address"]) for entry in nodes if types.get(str(entry.get("role"))) == "controlplane"]
+        return list(dict.fromkeys(addresses))
 
     @property
     def factory_port(self) -> int:
@@ -187,18 +189,18 @@ class StackFile:
 
     @property
     def listeners(self) -> Iterator[tuple[str, int]]:
-        """Every address and port that the lab listens at, names of hosts left out."""
-        if _parse(_host(self.factory)):
+        """Every address and port that the lab listens on, except services that are configured by hostname."""
+        if _parse_address(_host(self.factory)):
             yield _host(self.factory), self.factory_port
         for entry in self.nodes:
             yield str(entry["address"]), TALOS_PORT
         for address in self.control_planes:
             yield from ((address, port) for port in (API_PORT, *ETCD_PORTS))
-        yield from ((vip, API_PORT) for vip in self.vips if _parse(vip))
+        yield from ((vip, API_PORT) for vip in self.vips if _parse_address(vip))
         yield from ((address, self.endpoint_port) for address in self.load_balancers)
 
     def hardware(self) -> list[dict[str, Any]]:
-        """Return the machines that are there before anything runs: none where the platform makes them."""
+        """Return the bare-metal machines, which exist before any update. Other platforms create their own."""
         if self.platform != "bare-metal":
             return []
         talos = str(mapping(self.cluster.get("versions")).get("talos", ""))
@@ -206,40 +208,42 @@ class StackFile:
         return [bare_metal.machine(entry, platform, talos, self._architecture(entry)) for entry in self.nodes]
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
-        """That of the image which a node boots, or else the stack's; empty where neither says it."""
+        """Return the architecture of a node's image, or else the stack's, or else ""."""
         image = mapping(mapping(self.cluster.get("images")).get(str(node.get("image", "default"))))
         return str(image.get("architecture") or self.cluster.get("architecture") or "")
 
     def names(self) -> dict[str, list[str]]:
-        """Return where each host name in the file leads, the Image Factory's public name included."""
-        front = self.load_balancers or self.vips or self.control_planes
-        known = {_host(FACTORY): [FACTORY_ADDRESS], _host(self.factory): [FACTORY_ADDRESS]}
-        known[_host(self.identity_service)] = [CLOUD_ADDRESS]
-        known[_host(str(self.cluster.get("endpoint", "")))] = front
+        """Return the lab addresses of each hostname in the stack file, and of the public Image Factory."""
+        endpoint_addresses = self.load_balancers or self.vips or self.control_planes
+        hosts = {_host(FACTORY): [FACTORY_ADDRESS], _host(self.factory): [FACTORY_ADDRESS]}
+        hosts[_host(self.identity_service)] = [CLOUD_ADDRESS]
+        hosts[_host(str(self.cluster.get("endpoint", "")))] = endpoint_addresses
         if self.region:
-            known |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY: [SCALEWAY_ADDRESS]}
+            hosts |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY: [SCALEWAY_ADDRESS]}
         for host in _hosts(self.cluster):
-            known.setdefault(host, [NOWHERE_ADDRESS])
-        return {host: where for host, where in known.items() if host and where and not _parse(host)}
+            hosts.setdefault(host, [NOWHERE_ADDRESS])
+        return {host: addresses for host, addresses in hosts.items() if host and addresses and not _parse_address(host)}
 
 
-def _machines(found: Any) -> list[Mapping[str, Any]]:
-    return [{**entry, "address": _listed(entry["address"])[0]} for entry in _named(found)]
+def _machines(nodes: Any) -> list[Mapping[str, Any]]:
+    return [{**entry, "address": _as_list(entry["address"])[0]} for entry in _valid_nodes(nodes)]
 
 
-def _named(found: Any) -> list[Mapping[str, Any]]:
-    """The entries with a name and an address."""
-    entries = [entry for entry in found if isinstance(entry, Mapping)] if isinstance(found, list) else []
-    return [entry for entry in entries if entry.get("name") and any(map(_parse, _listed(entry.get("address"))[:1]))]
+def _valid_nodes(nodes: Any) -> list[Mapping[str, Any]]:
+    """Return the entries that have a name and a valid address."""
+    entries = [entry for entry in nodes if isinstance(entry, Mapping)] if isinstance(nodes, list) else []
+    return [
+        entry for entry in entries if entry.get("name") and any(map(_parse_address, _as_list(entry.get("address"))[:1]))
+    ]
 
 
-def _listed(value: Any) -> list[str]:
-    """One address, or one for each family of IP, as a list."""
-    return [str(each) for each in (value if isinstance(value, list) else [value]) if each]
+def _as_list(value: Any) -> list[str]:
+    """Return a single address or a dual-stack pair as a list."""
+    return [str(item) for item in (value if isinstance(value, list) else [value]) if item]
 
 
 def path_of(name: str, folder: Path) -> Path:
-    """Return the path of ``Pulumi.<name>.yaml`` in ``folder``; raises StackError where there is none."""
+    """Return the path of ``Pulumi.<name>.yaml`` in ``folder``. Raises StackError if it does not exist."""
     try:
         return stackfile.path_of(name, folder)
     except stackfile.NoStackError as error:
@@ -247,7 +251,7 @@ def path_of(name: str, folder: Path) -> Path:
 
 
 def read(name: str, folder: Path) -> StackFile:
-    """Read ``Pulumi.<name>.yaml`` in ``folder``; raises StackError where there is none or it is no stack file."""
+    """Read ``Pulumi.<name>.yaml`` in ``folder``. Raises StackError if it is missing or invalid."""
     path = path_of(name, folder)
     try:
         config = stackfile.read(name, folder).config
@@ -282,7 +286,7 @@ def _port(url: str) -> int | None:
         return None
 
 
-def _parse(text: str) -> IPv4Address | IPv6Address | None:
+def _parse_address(text: str) -> IPv4Address | IPv6Address | None:
     try:
         return ip_address(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""The journal as a timeline: what each machine did, whether etcd had its majority, and whether the API answered."""
+"""Turn the journal into a timeline of machine states, etcd quorum and Kubernetes API availability."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -16,59 +16,62 @@ _STATES = {
     "power-off": "off",
     "deleted": "off",
 }
-"""What a machine is in after an event."""
+"""A machine's state after each event."""
 _MARKS = {
     "configuration": ("configured", "configured"),
-    "etcd-bootstrap": ("voting", "votes in etcd"),
-    "etcd-restored": ("voting", "votes in etcd"),
-    "etcd-voting": ("voting", "votes in etcd"),
+    "etcd-bootstrap": ("voting", "etcd voter"),
+    "etcd-restored": ("voting", "etcd voter"),
+    "etcd-voting": ("voting", "etcd voter"),
     "kubelet-joined": ("ready", "ready in Kubernetes"),
 }
 _TAIL = 15.0
-"""Seconds for which the last state is drawn."""
+"""How long the last state is drawn, in simulated seconds."""
 _DOWN = frozenset({"reboot", "power-off", "deleted", "etcd-down", "wiped", "apiserver-restart"})
-"""Events after which the API server of a machine does not answer."""
+"""The events that stop a machine's API server."""
 
 
 @dataclass
 class _Track:
-    """Spans of one lane, one after the other."""
+    """Collects the consecutive spans of one lane."""
 
     spans: list[Span] = field(default_factory=list)
     since: float = 0.0
     state: str = ""
-    says: str = ""
+    label: str = ""
 
-    def turn(self, at: float, state: str, says: str) -> None:
-        """End what was, unless it goes on."""
-        if (state, says) == (self.state, self.says):
+    def transition(self, at: float, state: str, label: str) -> None:
+        """End the current span and start a new one, unless nothing has changed."""
+        if (state, label) == (self.state, self.label):
             return
         if self.state and at > self.since:
-            self.spans.append(Span(self.since, at, self.state, self.says))
-        self.since, self.state, self.says = at, state, says
+            self.spans.append(Span(self.since, at, self.state, self.label))
+        self.since, self.state, self.label = at, state, label
 
 
 def lanes(entries: Sequence[Entry]) -> tuple[Lane, ...]:
-    """Return a lane for etcd, one for the API, and one for each machine, up to the last thing that happened."""
-    told = [entry for entry in entries if entry["event"] != "call"]
-    if not told:
+    """Return the lanes for etcd, the Kubernetes API and each machine, up to the last event."""
+    events = [entry for entry in entries if entry["event"] != "call"]
+    if not events:
         return ()
-    end = float(told[-1]["at"]) + _TAIL
-    names = dict.fromkeys(entry["machine"] for entry in told if entry["event"] == "registered")
-    together = (_lane("etcd", told, end, _Etcd().see), _lane("Kubernetes API", told, end, _Api().see))
-    machines = (_machine(name, [entry for entry in told if entry["machine"] == name], end) for name in names)
-    return (*(lane for lane in together if lane.spans), *machines)
+    end = float(events[-1]["at"]) + _TAIL
+    names = dict.fromkeys(entry["machine"] for entry in events if entry["event"] == "registered")
+    cluster_lanes = (
+        _lane("etcd", events, end, _EtcdTracker().observe),
+        _lane("Kubernetes API", events, end, _ApiTracker().observe),
+    )
+    machines = (_machine_lane(name, [entry for entry in events if entry["machine"] == name], end) for name in names)
+    return (*(lane for lane in cluster_lanes if lane.spans), *machines)
 
 
-def _lane(name: str, entries: Iterable[Entry], end: float, see: Callable[[Entry], tuple[str, str]]) -> Lane:
+def _lane(name: str, entries: Iterable[Entry], end: float, observe: Callable[[Entry], tuple[str, str]]) -> Lane:
     track = _Track()
     for entry in entries:
-        track.turn(float(entry["at"]), *see(entry))
-    track.turn(end, "", "")
+        track.transition(float(entry["at"]), *observe(entry))
+    track.transition(end, "", "")
     return Lane(name, tuple(track.spans))
 
 
-def _machine(name: str, entries: Sequence[Entry], end: float) -> Lane:
+def _machine_lane(name: str, entries: Sequence[Entry], end: float) -> Lane:
     marks = []
     for entry in entries:
         if entry["event"] == "fault":
@@ -77,26 +80,26 @@ def _machine(name: str, entries: Sequence[Entry], end: float) -> Lane:
             marks.append(Mark(float(entry["at"]), *_MARKS[entry["event"]]))
     state = before = ""
 
-    def see(entry: Entry) -> tuple[str, str]:
+    def observe(entry: Entry) -> tuple[str, str]:
         nonlocal state, before
         if entry["event"] == "install":
             before = state
-        # An upgrade is installed beside what runs.
+        # An upgrade installs while the machine keeps running.
         state = before if entry["event"] == "installed" and before == "running" else _STATES.get(entry["event"], state)
         return state, state
 
-    return Lane(name, _lane(name, entries, end, see).spans, tuple(marks))
+    return Lane(name, _lane(name, entries, end, observe).spans, tuple(marks))
 
 
-class _Etcd:
-    """Who votes, and who of them is up."""
+class _EtcdTracker:
+    """Tracks the etcd voters and which of them are up."""
 
     def __init__(self) -> None:
         self._voting: set[str] = set()
         self._up: set[str] = set()
-        self._began = False
+        self._has_started = False
 
-    def see(self, entry: Entry) -> tuple[str, str]:
+    def observe(self, entry: Entry) -> tuple[str, str]:
         machine = entry["machine"]
         match entry["event"]:
             case "etcd-bootstrap" | "etcd-voting":
@@ -111,22 +114,22 @@ class _Etcd:
                 self._up.discard(machine)
         total, up = len(self._voting), len(self._voting & self._up)
         majority = total // 2 + 1
-        self._began = self._began or up >= majority
-        if not self._began:
+        self._has_started = self._has_started or up >= majority
+        if not self._has_started:
             return "", ""
         state = "lost" if up < majority else "thin" if up == majority < total else "running"
-        return state, f"{up} of {total} vote"
+        return state, f"{up} of {total} voters"
 
 
-class _Api:
-    """Which API servers answer, and who holds the VIP where there is one."""
+class _ApiTracker:
+    """Tracks the running API servers and the holder of each VIP."""
 
     def __init__(self) -> None:
         self._serving: set[str] = set()
-        self._holders: dict[str, str] = {}  # by VIP; empty while nobody has it
-        self._began = False
+        self._holders: dict[str, str] = {}  # by VIP; "" while no machine holds it
+        self._has_started = False
 
-    def see(self, entry: Entry) -> tuple[str, str]:
+    def observe(self, entry: Entry) -> tuple[str, str]:
         machine, event = entry["machine"], entry["event"]
         if event == "apiserver-up":
             self._serving.add(machine)
@@ -136,8 +139,8 @@ class _Api:
             self._holders[entry["ip"]] = machine
         elif event == "vip-released" and machine == self._holders.get(entry["ip"]):
             self._holders[entry["ip"]] = ""
-        answers = bool(self._serving) and all(holder in self._serving for holder in self._holders.values())
-        self._began = self._began or answers
-        if not self._began:
+        is_available = bool(self._serving) and all(holder in self._serving for holder in self._holders.values())
+        self._has_started = self._has_started or is_available
+        if not self._has_started:
             return "", ""
-        return ("running", "answers") if answers else ("lost", "no answer")
+        return ("running", "available") if is_available else ("lost", "unavailable")

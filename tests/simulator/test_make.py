@@ -1,4 +1,4 @@
-"""What the Makefile refuses before it does anything."""
+"""The make targets validate their arguments before doing anything."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ import pytest
 
 from tests.checkout import ROOT
 
-THERE = "there are: " + " ".join(sorted(path.name.split(".")[1] for path in ROOT.glob("Pulumi.*.yaml")))
+STACK_LIST = "there are: " + " ".join(sorted(path.name.split(".")[1] for path in ROOT.glob("Pulumi.*.yaml")))
 
 
 def make(*arguments: str) -> "subprocess.CompletedProcess[str]":
@@ -16,31 +16,31 @@ def make(*arguments: str) -> "subprocess.CompletedProcess[str]":
 
 
 @pytest.mark.parametrize("target", ["preview", "up", "recover"])
-def test_a_real_stack_is_named_and_there(target: str) -> None:
+def test_real_stack_targets_require_an_existing_stack(target: str) -> None:
     for arguments, message in [
-        ((target,), f"name the stack: make {target} STACK=NAME; {THERE}"),
-        ((target, "STACK=nosuch"), f"there is no stack nosuch (Pulumi.nosuch.yaml); {THERE}"),
-        ((target, "STACK=lab prod"), f"there is no stack lab prod (Pulumi.lab prod.yaml); {THERE}"),
-        ((target, "homelab"), f"name the stack: make {target} STACK=homelab; {THERE}"),
+        ((target,), f"name the stack: make {target} STACK=NAME; {STACK_LIST}"),
+        ((target, "STACK=nosuch"), f"there is no stack nosuch (Pulumi.nosuch.yaml); {STACK_LIST}"),
+        ((target, "STACK=lab prod"), f"there is no stack lab prod (Pulumi.lab prod.yaml); {STACK_LIST}"),
+        ((target, "homelab"), f"name the stack: make {target} STACK=homelab; {STACK_LIST}"),
     ]:
-        refused = make(*arguments)
-        assert refused.returncode != 0
-        assert refused.stderr.splitlines()[0] == message
-        assert refused.stdout == ""
+        result = make(*arguments)
+        assert result.returncode != 0
+        assert result.stderr.splitlines()[0] == message
+        assert result.stdout == ""
     commands = make("--dry-run", target, "STACK=homelab").stdout
     assert f'talos-stacks-pulumi {target} --stack "homelab"' in commands
-    assert "talos-stacks-lab" not in commands, "what serves a real stack needs no lab"
+    assert "talos-stacks-lab" not in commands, "targets for real stacks do not use the lab"
 
 
-def test_only_a_plain_yes_breaks_a_lock() -> None:
-    refused = make("recover", "STACK=homelab", "FORCE=no")
-    assert refused.returncode != 0 and refused.stderr.startswith("FORCE is yes or left out\n")
+def test_force_accepts_only_yes() -> None:
+    result = make("recover", "STACK=homelab", "FORCE=no")
+    assert result.returncode != 0 and result.stderr.startswith("FORCE is yes or left out\n")
 
 
-def test_the_lab_is_not_made_of_another_stack_in_silence() -> None:
-    refused = make("lab", "STACK=homelab")
-    assert refused.returncode != 0
-    assert refused.stderr.startswith("make lab is for the stack lab; for this one: make rehearse STACK=homelab\n")
+def test_make_lab_rejects_another_stack_and_rehearse_accepts_it() -> None:
+    result = make("lab", "STACK=homelab")
+    assert result.returncode != 0
+    assert result.stderr.startswith("make lab is for the stack lab; for this one: make rehearse STACK=homelab\n")
     assert "lab up lab\n" in make("--dry-run", "lab").stdout
     assert 'lab up "homelab"\n' in make("--dry-run", "rehearse", "STACK=homelab").stdout
     restore = make("--dry-run", "rehearse", "STACK=homelab", "SNAPSHOT=it.db.age", "IDENTITY=key").stdout
@@ -48,11 +48,11 @@ def test_the_lab_is_not_made_of_another_stack_in_silence() -> None:
 
 
 @pytest.mark.parametrize("target", ["lab", "rehearse", "lab-shell", "lab-status", "lab-down"])
-def test_a_stack_named_as_a_target_is_not_passed_over(target: str) -> None:
-    refused = make(target, "homelab")
-    assert refused.returncode != 0 and refused.stdout == ""
-    assert refused.stderr.startswith(f"name the stack like this: make {target} STACK=homelab\n")
+def test_stack_passed_as_a_target_is_rejected(target: str) -> None:
+    result = make(target, "homelab")
+    assert result.returncode != 0 and result.stdout == ""
+    assert result.stderr.startswith(f"name the stack like this: make {target} STACK=homelab\n")
 
 
-def test_the_name_of_a_stack_stays_one_word() -> None:
+def test_stack_name_is_quoted() -> None:
     assert 'lab down "My Stack"\n' in make("--dry-run", "lab-down", "STACK=My Stack").stdout

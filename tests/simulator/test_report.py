@@ -1,4 +1,4 @@
-"""What the lab says when a cluster is up."""
+"""The summary that is printed after a successful rehearsal."""
 
 from pathlib import Path
 from typing import Any
@@ -24,20 +24,20 @@ def summary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return with_programs
 
 
-def test_programs_are_named_where_they_are(summary: Any) -> None:
-    said = summary("talosctl", "kubectl")
-    assert "a shell for pulumi, talosctl and kubectl\n" in said
-    assert "Not on PATH" not in said
+def test_summary_lists_installed_clients(summary: Any) -> None:
+    text = summary("talosctl", "kubectl")
+    assert "a shell with pulumi, talos-stacks, talosctl and kubectl\n" in text
+    assert "Not on PATH" not in text
 
 
-def test_one_that_is_not_there_is_not_promised(summary: Any) -> None:
-    said = summary("kubectl")
-    assert "a shell for pulumi and kubectl\n" in said
-    assert "Not on PATH: talosctl, to use the credentials above with. In that shell you can also use:\n" in said
-    assert ".venv/bin/talos-stacks diff --stack lab" in said
+def test_summary_suggests_an_alternative_to_a_missing_client(summary: Any) -> None:
+    text = summary("kubectl")
+    assert "a shell with pulumi, talos-stacks and kubectl\n" in text
+    assert "Not on PATH: talosctl, for use with the credentials above. In the lab's shell, try instead:\n" in text
+    assert "\n  talos-stacks diff --stack lab" in text
 
 
-def test_without_either_it_is_a_shell_for_pulumi(summary: Any) -> None:
-    said = summary()
-    assert "a shell for pulumi\n" in said
-    assert "Not on PATH: talosctl and kubectl, to use" in said
+def test_summary_without_clients_lists_only_the_lab_commands(summary: Any) -> None:
+    text = summary()
+    assert "a shell with pulumi and talos-stacks\n" in text
+    assert "Not on PATH: talosctl and kubectl, for use" in text

@@ -1,9 +1,9 @@
-"""The API of the pretended Scaleway: what the plugin's stand-in has made is there, and goes when nothing needs it."""
+"""The fake Scaleway API serves the fake provider's inventory."""
 
 from http import HTTPStatus
 from pathlib import Path
 
-from talos_stacks.simulator.external_network import Outside
+from talos_stacks.simulator.external_network import ExternalNetwork
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.gateways import Gateways
 from talos_stacks.simulator.journal import Journal
@@ -12,30 +12,30 @@ from talos_stacks.simulator.objectstorage import keys
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.scaleway import Api
 
-THINGS = {
+INVENTORY = {
     "fr-par-1/s1": {"kind": "snapshot", "name": "talos", "uses": [], "tags": ["stack=staging"]},
     "fr-par-1/i1": {"kind": "image", "name": "talos", "uses": ["fr-par-1/s1"], "tags": ["stack=staging"]},
     "fr-par-2/i2": {"kind": "image", "name": "talos", "uses": [], "tags": []},
 }
 
 
-async def test_what_something_needs_is_not_deleted(tmp_path: Path) -> None:
+async def test_resource_with_dependents_cannot_be_deleted(tmp_path: Path) -> None:
     run = Run("staging", tmp_path)
     run.folder.mkdir()
     run.passphrase.write_text("x")
     with Store("scaleway", ("things",), run.folder / "scaleway.json").change() as state:
-        state["things"] |= THINGS
-    api = Api(run, Gateways(run, Outside(0), Journal(run.journal)))
+        state["things"] |= INVENTORY
+    api = Api(run, Gateways(run, ExternalNetwork(0), Journal(run.journal)))
 
-    async def ask(method: str, path: str) -> Answer:
+    async def send(method: str, path: str) -> Answer:
         headers = {"x-auth-token": keys(run)["scalewaySecretKey"]}
         return await api.answer(Request(method, path, headers))
 
     images, snapshots = "/instance/v1/zones/fr-par-1/images", "/block/v1/zones/fr-par-1/snapshots"
-    listed = (await ask("GET", f"{images}?name=talos")).json()
+    listed = (await send("GET", f"{images}?name=talos")).json()
     assert listed == {"images": [{"id": "i1", "name": "talos", "tags": ["stack=staging"]}], "total_count": 1}
-    assert (await ask("GET", f"{images}?name=another")).json()["images"] == []
-    assert (await ask("DELETE", f"{snapshots}/s1")).status == HTTPStatus.PRECONDITION_FAILED
-    assert (await ask("DELETE", f"{images}/i1")).status == HTTPStatus.NO_CONTENT
-    assert (await ask("DELETE", f"{snapshots}/s1")).status == HTTPStatus.NO_CONTENT
-    assert (await ask("DELETE", f"{snapshots}/s1")).status == HTTPStatus.NOT_FOUND
+    assert (await send("GET", f"{images}?name=another")).json()["images"] == []
+    assert (await send("DELETE", f"{snapshots}/s1")).status == HTTPStatus.PRECONDITION_FAILED
+    assert (await send("DELETE", f"{images}/i1")).status == HTTPStatus.NO_CONTENT
+    assert (await send("DELETE", f"{snapshots}/s1")).status == HTTPStatus.NO_CONTENT
+    assert (await send("DELETE", f"{snapshots}/s1")).status == HTTPStatus.NOT_FOUND

@@ -1,5 +1,5 @@
-"""The APIs of an OpenStack cloud, for servers that no plugin has made: a kubeadm cluster's.
+"""Fake OpenStack APIs for the servers of a kubeadm cluster, which no Pulumi provider manages.
 
-They show and stop servers, let go of ports, and take members out of a load balancer: who asks for more is refused. What
-plugins make and what these let go is one cloud (`talos_stacks/simulator/fake_providers/openstack`).
+They can show and stop servers, detach and delete ports, and remove load balancer members. Other requests are
+forbidden. They share one inventory with the fake provider in ``fake_providers/openstack``.
 """

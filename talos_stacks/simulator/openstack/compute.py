@@ -1,4 +1,4 @@
-"""The compute service: servers are shown and stopped, and lose their ports."""
+"""The compute service (Nova): show and stop servers, and detach their ports."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
@@ -6,74 +6,74 @@ from http import HTTPStatus
 from typing import Any, Protocol
 
 from talos_stacks.simulator.machine.http import Answer
-from talos_stacks.simulator.openstack.places import Change, end, forbidden, refusal
+from talos_stacks.simulator.openstack.networking import Change, error_response, forbidden, mark_deleted
 
 
 class Machine(Protocol):
-    """What a server is."""
+    """The simulated machine behind a server."""
 
     @property
     def name(self) -> str:
-        """Return what the lab calls it."""
+        """The machine's name in the lab."""
 
     def describe(self) -> Mapping[str, Any]:
-        """Return its ``stage``."""
+        """Return a description that includes ``stage``."""
 
     def record(self, event: str, **fields: object) -> None:
-        """Write to the journal."""
+        """Write an event to the journal."""
 
 
 class Compute:
-    """Owns what is being stopped."""
+    """Handles compute requests, and tracks the servers that are stopping."""
 
     def __init__(
         self, servers: Mapping[str, Machine], stop: Callable[[str], Awaitable[object]], change: Change
     ) -> None:
-        """``servers`` are the machines by the ids of their servers; ``stop`` switches a machine off by its name."""
+        """``servers`` has the machines by server id, and ``stop`` powers off a machine by name."""
         self._servers, self._stop, self._change = servers, stop, change
         self._stopping: dict[str, asyncio.Future[object]] = {}
 
     def answer(self, method: str, path: str, body: Any) -> Answer:
         """Show a server, stop it, or detach its port."""
-        identity, _, action = path.removeprefix("v2.1/servers/").partition("/")
-        machine = self._servers.get(identity)
+        server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")
+        machine = self._servers.get(server_id)
         if machine is None:
-            return refusal(HTTPStatus.NOT_FOUND, "itemNotFound", f"Instance {identity} could not be found.")
+            return error_response(HTTPStatus.NOT_FOUND, "itemNotFound", f"Instance {server_id} could not be found.")
         if (method, action) == ("GET", ""):
-            return Answer.of({"server": self._shown(identity, machine)})
+            return Answer.of({"server": self._describe(server_id, machine)})
         if (method, action, body) == ("POST", "action", {"os-stop": None}):
-            return self._stopped(identity, machine)
+            return self._stop_server(server_id, machine)
         if method == "DELETE" and action.startswith("os-interface/"):
-            return self._detached(identity, machine, action.removeprefix("os-interface/"))
+            return self._detach_port(server_id, machine, action.removeprefix("os-interface/"))
         return forbidden()
 
-    def _shown(self, identity: str, machine: Machine) -> dict[str, Any]:
-        with self._change() as things:
+    def _describe(self, server_id: str, machine: Machine) -> dict[str, Any]:
+        with self._change() as inventory:
             addresses = [
                 {"addr": address, "version": 6 if ":" in address else 4, "OS-EXT-IPS:type": "fixed"}
-                for port in things[identity]["uses"]
-                for address in (things[port]["address"], things[port].get("second"))
+                for port in inventory[server_id]["uses"]
+                for address in (inventory[port]["address"], inventory[port].get("second"))
                 if address
             ]
         status = "SHUTOFF" if machine.describe()["stage"] == "off" else "ACTIVE"
-        return {"id": identity, "name": machine.name, "status": status, "addresses": {"private": addresses}}
+        return {"id": server_id, "name": machine.name, "status": status, "addresses": {"private": addresses}}
 
-    def _stopped(self, identity: str, machine: Machine) -> Answer:
-        under_way = self._stopping.get(identity)
-        if machine.describe()["stage"] == "off" or (under_way and not under_way.done()):
-            said = f"Cannot 'stop' instance {identity} while it is in this state"
-            return refusal(HTTPStatus.CONFLICT, "conflictingRequest", said)
-        machine.record("server-stopped", server=identity)
-        self._stopping[identity] = asyncio.ensure_future(self._stop(machine.name))
+    def _stop_server(self, server_id: str, machine: Machine) -> Answer:
+        pending = self._stopping.get(server_id)
+        if machine.describe()["stage"] == "off" or (pending and not pending.done()):
+            message = f"Cannot 'stop' instance {server_id} while it is in this state"
+            return error_response(HTTPStatus.CONFLICT, "conflictingRequest", message)
+        machine.record("server-stopped", server=server_id)
+        self._stopping[server_id] = asyncio.ensure_future(self._stop(machine.name))
         return Answer(HTTPStatus.ACCEPTED)
 
-    def _detached(self, identity: str, machine: Machine, port: str) -> Answer:
-        """A port that was made with the server goes with it; one that was there before stays, with its address."""
-        with self._change() as things:
-            if port not in things[identity]["uses"]:
-                return refusal(HTTPStatus.NOT_FOUND, "itemNotFound", f"No interface with port {port} was found.")
-            things[identity]["uses"].remove(port)
-            if things[port].get("made_with") == identity:
-                end(things, port)
+    def _detach_port(self, server_id: str, machine: Machine, port: str) -> Answer:
+        """Detach a port. One that was created with the server is deleted; any other stays and keeps its address."""
+        with self._change() as inventory:
+            if port not in inventory[server_id]["uses"]:
+                return error_response(HTTPStatus.NOT_FOUND, "itemNotFound", f"No interface with port {port} was found.")
+            inventory[server_id]["uses"].remove(port)
+            if inventory[port].get("made_with") == server_id:
+                mark_deleted(inventory, port)
         machine.record("port-detached", port=port)
         return Answer(HTTPStatus.ACCEPTED)

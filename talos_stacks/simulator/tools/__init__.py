@@ -1,6 +1,6 @@
-"""The programs the lab runs: ``pulumi``, which a real stack needs too, ``etcd``, and what restores its snapshots.
+"""The external programs that the lab runs: pulumi, etcd, etcdutl and versitygw.
 
-``helm`` is listed for the tests, which render charts; no lab does.
+``helm`` is listed for the tests that render charts. The lab does not use it.
 """
 
 from dataclasses import replace
@@ -17,7 +17,7 @@ ETCD = Tool(
     folder=Path(__file__).parent / "etcd",
 )
 OLDER_ETCD = replace(ETCD, oldest=(3, 5, 26), alike=2, folder=Path(__file__).parent / "etcd-3.5")
-"""What kubeadm clusters run that began before Kubernetes 1.34; with an older 3.5 there is no way to 3.6."""
+"""The etcd of kubeadm clusters created before Kubernetes 1.34. Earlier 3.5 releases cannot upgrade to 3.6."""
 ETCDUTL = Tool(
     name="etcdutl",
     package="go.etcd.io/etcd/etcdutl/v3",
@@ -36,5 +36,5 @@ VERSITYGW = Tool(
     folder=Path(__file__).parent / "versitygw",
     linker="-X main.Version=v{version}",
 )
-"""The object storage of a cloud that imports boot images from there."""
+"""The S3 server for clouds that import boot images from object storage."""
 TOOLS = {tool.name: tool for tool in (PULUMI, ETCD, ETCDUTL, HELM, VERSITYGW)}

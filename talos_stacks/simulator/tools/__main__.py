@@ -1,4 +1,4 @@
-"""``python -m talos_stacks.simulator.tools [NAME ...]``: make sure that the programs are there and print where."""
+"""``python -m talos_stacks.simulator.tools [NAME ...]``: find or build the lab's programs and print their paths."""
 
 import sys
 
@@ -7,10 +7,10 @@ from talos_stacks.simulator.tools import TOOLS
 
 
 def main(names: list[str]) -> int:
-    """Return 0 when every named program (all of them by default) is there."""
+    """Return 0 if all named programs are available. The default is all programs."""
     for name in names or list(TOOLS):
         if name not in TOOLS:
-            sys.stderr.write(f"{name} is not a tool of the lab; there are {', '.join(TOOLS)}\n")
+            sys.stderr.write(f"unknown tool {name}; choose from {', '.join(TOOLS)}\n")
             return 2
         try:
             sys.stdout.write(f"{binary(TOOLS[name], report=lambda line: print(line, file=sys.stderr))}\n")  # noqa: T201

@@ -67,7 +67,7 @@ def test_timeline_reflects_the_journal() -> None:
     by_name = {lane.name: lane for lane in lanes(JOURNAL)}
     assert list(by_name)[:2] == ["etcd", "Kubernetes API"] and len(by_name) == 7
     labels = [span.says for span in by_name["etcd"].spans]
-    assert labels == ["1 of 1 vote", "2 of 2 vote", *["3 of 3 vote", "2 of 3 vote"] * 4, "3 of 3 vote"]
+    assert labels == ["1 of 1 voters", "2 of 2 voters", *["3 of 3 voters", "2 of 3 voters"] * 4, "3 of 3 voters"]
     assert "lost" not in {span.state for span in by_name["etcd"].spans}
     worker = by_name["lab-worker-01"]
     first = ["booting", "maintenance", "installing", "booting", "running"]

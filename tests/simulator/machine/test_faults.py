@@ -27,7 +27,7 @@ def test_drop_loses_every_nth_call() -> None:
 @pytest.mark.parametrize(
     ("name", "args", "message"),
     [
-        ("explode", {}, "there is no fault 'explode'; the faults are budget-at-zero, clock-skew"),
+        ("explode", {}, "unknown fault 'explode'; valid faults: budget-at-zero, clock-skew"),
         ("drop", {"evry": 3}, "drop does not take 'evry'; it takes every and answer"),
         ("refuse", {"seconds": 3}, "refuse does not take 'seconds'; it takes no argument"),
         ("refuse", {"machine": 3, "self": 1}, "refuse does not take 'machine'; it takes no argument; refuse does not"),
@@ -43,8 +43,8 @@ def test_drop_loses_every_nth_call() -> None:
         (
             "drop",
             {"every": 1.5, "answer": 2},
-            "every of drop is 1.5; it must be a whole number, 1 or more: every so many calls one is lost;"
-            " answer of drop is 2; it must be 0, to lose a call before it is carried out, or 1, to lose the answer",
+            "every of drop is 1.5; it must be a whole number, 1 or more (every nth call is dropped);"
+            " answer of drop is 2; it must be 0 (drop the request) or 1 (drop the response)",
         ),
     ],
 )
@@ -61,7 +61,7 @@ def test_clock_skew_accepts_negative_seconds() -> None:
 
 
 def test_clearing_unknown_fault_is_rejected() -> None:
-    with pytest.raises(FaultError, match="there is no fault 'explode'; the faults are budget-at-zero"):
+    with pytest.raises(FaultError, match="unknown fault 'explode'; valid faults: budget-at-zero"):
         Faults().clear("a", "explode")
 
 
@@ -77,13 +77,14 @@ def test_watchers_are_notified_of_every_change() -> None:
 def test_kubeadm_and_talos_machines_have_different_faults() -> None:
     assert misplaced("etcd-slow", kubeadm=True, pods=True) == misplaced("etcd-slow", kubeadm=False, pods=False) == ""
     assert misplaced("refuse", kubeadm=True, pods=True) == (
-        "refuse is no fault of a machine without Talos; it can have etcd-slow, keepalived-off, token-expired"
+        "refuse does not apply to kubeadm machines; they support etcd-slow, keepalived-off and token-expired"
     )
     assert misplaced("token-expired", kubeadm=False, pods=True) == (
-        "token-expired is no fault of a machine with Talos; it can have all but keepalived-off and token-expired"
+        "token-expired does not apply to Talos machines; they support all faults"
+        " except keepalived-off and token-expired"
     )
 
 
 def test_budget_fault_requires_real_kubernetes() -> None:
     assert misplaced("budget-at-zero", kubeadm=False, pods=True) == ""
-    assert "LAB_KUBERNETES=real alone" in misplaced("budget-at-zero", kubeadm=False, pods=False)
+    assert "start the lab with LAB_KUBERNETES=real" in misplaced("budget-at-zero", kubeadm=False, pods=False)

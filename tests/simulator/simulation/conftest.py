@@ -35,7 +35,7 @@ config:
 
 @dataclass
 class Lab:
-    """A project of its own with runs of its own, driven through the command line."""
+    """Runs ``talos-stacks-lab`` on a temporary project, with its own LAB_HOME."""
 
     project: Path
     home: Path
@@ -58,14 +58,14 @@ class Lab:
 def lab(tmp_path: Path, engine: Path) -> Iterator[Lab]:
     project = tmp_path / "project"
     project.mkdir()
-    without = shutil.ignore_patterns("node", "zone")  # those of other stacks
-    shutil.copytree(ROOT / "patches", project / "patches", ignore=without)
+    other_stacks = shutil.ignore_patterns("node", "zone")
+    shutil.copytree(ROOT / "patches", project / "patches", ignore=other_stacks)
     (project / "Pulumi.yaml").write_text(PROJECT)
     (project / "Pulumi.trial.yaml").write_text(STACK)
     (project / "__main__.py").write_text(
         "import pulumi\npulumi.export('password', pulumi.Config().require_secret('registryPassword'))\n"
     )
-    made = Lab(project, tmp_path / "runs")
-    yield made
-    for folder in made.home.glob("[!.]*"):
-        lifecycle.stop(Run(folder.name, made.home), print)
+    lab = Lab(project, tmp_path / "runs")
+    yield lab
+    for folder in lab.home.glob("[!.]*"):
+        lifecycle.stop(Run(folder.name, lab.home), print)

@@ -1,4 +1,4 @@
-"""What the lab takes of a stack file's bare-metal nodes: the disks that they name and the ports of their bond."""
+"""Simulated bare-metal hardware has the disks and bond members that the stack file lists."""
 
 from typing import Any
 
@@ -11,28 +11,28 @@ NVME = "/pci0000:c0/0000:c0:01.1/0000:c1:00.0/nvme"
 LINK = {"link": {"name": "bond0", "bond": {"members": ["0000:18:00.0", "0000:18:00.1"]}}}
 
 
-def built(platform: Any = None, **node: Any) -> Hardware:
+def build(platform: Any = None, **node: Any) -> Hardware:
     return Hardware.read(machine({**NODE, **node}, platform or {}, "v1.13.9", ""))
 
 
-def test_the_disk_of_the_installation_comes_first_and_the_others_after_it() -> None:
-    found = built(disks={"local": {"busPath": NVME}, "system": {"busPath": SATA}}, installDisk="system")
-    assert [disk.bus_path for disk in found.disks] == [SATA, NVME]
-    assert [disk.name for disk in found.disks] == ["/dev/sda", "/dev/nvme0n1"]
+def test_install_disk_comes_before_data_disks() -> None:
+    hardware = build(disks={"local": {"busPath": NVME}, "system": {"busPath": SATA}}, installDisk="system")
+    assert [disk.bus_path for disk in hardware.disks] == [SATA, NVME]
+    assert [disk.name for disk in hardware.disks] == ["/dev/sda", "/dev/nvme0n1"]
 
 
-def test_an_install_disk_without_a_name_is_a_disk_too() -> None:
-    found = built(disks={"local": {"serial": "S2"}}, installDisk={"serial": "S1"})
-    assert [disk.serial for disk in found.disks] == ["S1", "S2"]
+def test_inline_install_disk_is_created() -> None:
+    hardware = build(disks={"local": {"serial": "S2"}}, installDisk={"serial": "S1"})
+    assert [disk.serial for disk in hardware.disks] == ["S1", "S2"]
 
 
-def test_ports_are_those_of_the_bond_and_a_nodes_own_come_before_the_platforms() -> None:
-    assert built(LINK).ports == ("0000:18:00.0", "0000:18:00.1")
-    assert built(LINK, link={"name": "bond0", "bond": {"members": ["0000:3b:00.0"]}}).ports == ("0000:3b:00.0",)
-    assert built(LINK, link={"name": "eno1"}).ports == ()
+def test_ports_are_bond_members_and_node_overrides_platform() -> None:
+    assert build(LINK).ports == ("0000:18:00.0", "0000:18:00.1")
+    assert build(LINK, link={"name": "bond0", "bond": {"members": ["0000:3b:00.0"]}}).ports == ("0000:3b:00.0",)
+    assert build(LINK, link={"name": "eno1"}).ports == ()
 
 
-def test_odd_content_makes_a_plain_machine() -> None:
+def test_invalid_content_gives_default_hardware() -> None:
     for node in ({"disks": 3}, {"installDisk": 3}, {"disks": {"a": 3}, "installDisk": "b"}, {"link": "x"}):
-        found = built({"link": []}, **node)
-        assert (len(found.disks), found.ports) == (1, ())
+        hardware = build({"link": []}, **node)
+        assert (len(hardware.disks), hardware.ports) == (1, ())

@@ -1,12 +1,11 @@
-"""What a rehearsal says at its end, and of what: files may be edited meanwhile, and the lab be ended."""
+"""A rehearsal's report stays correct if files change or the lab is stopped while it runs."""
 
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from talos_stacks.simulator import bringup, control, lifecycle
-from talos_stacks.simulator import html_summary as summing_up
+from talos_stacks.simulator import bringup, control, html_summary, lifecycle
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.simulator.simulation.conftest import PROJECT, STACK
@@ -14,7 +13,7 @@ from tests.simulator.simulation.conftest import PROJECT, STACK
 
 @pytest.fixture
 def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A project whose lab is up at once, and whose program does nothing."""
+    """A project for which validation, the lab's start and ``pulumi up`` are stubbed out."""
     (tmp_path / "patches").mkdir()
     (tmp_path / "Pulumi.yaml").write_text(PROJECT)
     (tmp_path / "Pulumi.trial.yaml").write_text(STACK)
@@ -24,19 +23,19 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_the_page_shows_the_stack_file_that_was_rehearsed(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_shows_the_stack_file_as_rehearsed(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stack = read("trial", project)
-    subject = summing_up.Subject.of(stack)
+    inputs = html_summary.Subject.of(stack)
 
     def edit(*_: Any) -> int:
-        assert subject.drawing.result().value
+        assert inputs.drawing.result().value
         (project / "Pulumi.trial.yaml").write_text("nothing that can be drawn")
         return 1
 
-    monkeypatch.setattr(summing_up.Subject, "of", lambda _: subject)
+    monkeypatch.setattr(html_summary.Subject, "of", lambda _: inputs)
     monkeypatch.setattr(bringup, "execute", edit)
     monkeypatch.setattr(control, "status", lambda **_: {"violations": [], "machines": [], "faults": {}})
-    monkeypatch.setattr(bringup, "what_next", lambda _: "")
+    monkeypatch.setattr(bringup, "failure_hint", lambda _: "")
     run = Run("trial", project)
     run.folder.mkdir()
     run.journal.touch()
@@ -46,6 +45,6 @@ def test_the_page_shows_the_stack_file_that_was_rehearsed(project: Path, monkeyp
     assert "The comparison with HEAD failed: HEAD is not a revision of" in page
 
 
-def test_a_lab_that_is_ended_after_the_program_says_so(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_lab_stopped_after_the_update_is_reported(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert bringup.up(Run("trial", project), read("trial", project), print) == 1
-    assert capsys.readouterr().out.endswith("\nThe lab of trial was ended in the meantime.\n")
+    assert capsys.readouterr().out.endswith("\nThe lab was stopped during the rehearsal.\n")

@@ -1,4 +1,4 @@
-"""The Image Factory."""
+"""The fake Image Factory."""
 
 import http.client
 import json
@@ -27,33 +27,33 @@ class Client:
         connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.context, timeout=10)
         try:
             connection.request(method, path, body)
-            answer = connection.getresponse()
-            return answer.status, dict(answer.getheaders()), answer.read()
+            response = connection.getresponse()
+            return response.status, dict(response.getheaders()), response.read()
         finally:
             connection.close()
 
 
 @pytest.fixture
-def seen() -> list[str]:
+def events() -> list[str]:
     return []
 
 
 @pytest.fixture
-def client(tmp_path: Path, seen: list[str]) -> Iterator[Client]:
+def client(tmp_path: Path, events: list[str]) -> Iterator[Client]:
     bundle, certificate = issue(tmp_path, "127.0.0.1")
-    server = serve(Factory(lambda event, **_: seen.append(event)), "127.0.0.1", 0, certificate)
+    server = serve(Factory(lambda event, **_: events.append(event)), "127.0.0.1", 0, certificate)
     yield Client(server.server_address[1], bundle)
     server.shutdown()
     server.server_close()
 
 
-def test_ids_are_those_of_the_real_factory() -> None:
+def test_schematic_ids_match_the_real_factory() -> None:
     assert identity(canonical("")) == EMPTY
     assert identity(canonical("customization: {}\n")) == EMPTY
     assert identity(canonical(WITH_AGENT)) == GUEST_AGENT
 
 
-def test_the_order_of_keys_does_not_matter_and_that_of_extensions_does() -> None:
+def test_extension_order_matters_but_key_order_does_not() -> None:
     one = canonical("customization: {extraKernelArgs: [a=b], bootloader: sd-boot}")
     assert one == canonical("customization: {bootloader: sd-boot, extraKernelArgs: [a=b]}")
     pair = "customization: {{systemExtensions: {{officialExtensions: [siderolabs/{}, siderolabs/{}]}}}}"
@@ -64,18 +64,18 @@ def test_the_order_of_keys_does_not_matter_and_that_of_extensions_does() -> None
     ("text", "message"),
     [
         ("customisation: {}", "field customisation not found"),
-        ("customization: []", "schematic.customization: a mapping is wanted"),
-        ("customization: {extraKernelArgs: console}", "extraKernelArgs: a list is wanted"),
+        ("customization: []", "schematic.customization: expected a mapping"),
+        ("customization: {extraKernelArgs: console}", "extraKernelArgs: expected a list"),
         ("customization: {systemExtensions: {officialExtensions: [siderolabs/no]}}", "siderolabs/no is not available"),
         ("[", "not YAML"),
     ],
 )
-def test_a_wrong_schematic_is_refused(text: str, message: str) -> None:
+def test_invalid_schematic_is_rejected(text: str, message: str) -> None:
     with pytest.raises(SchematicError, match=message):
         canonical(text)
 
 
-def test_a_schematic_is_taken_and_its_images_are_there(client: Client, seen: list[str]) -> None:
+def test_images_exist_only_after_the_schematic_is_uploaded(client: Client, events: list[str]) -> None:
     path = f"/image/{GUEST_AGENT}/v1.13.9/nocloud-amd64.raw.xz"
     assert client("GET", path)[0] == 404
     status, _, body = client("POST", "/schematics", WITH_AGENT)
@@ -83,10 +83,10 @@ def test_a_schematic_is_taken_and_its_images_are_there(client: Client, seen: lis
     status, headers, content = client("GET", path)
     assert (status, int(headers["Content-Length"])) == (200, len(content))
     assert client("HEAD", path)[0] == 200
-    assert seen == ["schematic", "image", "image"]
+    assert events == ["schematic", "image", "image"]
 
 
-def test_it_says_as_a_registry_whether_an_installer_is_there(client: Client) -> None:
+def test_registry_api_reports_whether_an_installer_exists(client: Client) -> None:
     def status(installer: str, schematic: str, version: str) -> int:
         return client("HEAD", f"/v2/{installer}/{schematic}/manifests/{version}")[0]
 
@@ -100,7 +100,7 @@ def test_it_says_as_a_registry_whether_an_installer_is_there(client: Client) -> 
     assert headers["Content-Type"] == "application/json" and b"not found" in body
 
 
-def test_a_refused_schematic_is_a_bad_request(client: Client) -> None:
+def test_invalid_schematic_is_a_bad_request(client: Client) -> None:
     status, _, body = client("POST", "/schematics", "customization: {bootlader: x}")
     assert (status, body) == (400, b"schematic.customization: field bootlader not found\n")
 
@@ -108,7 +108,7 @@ def test_a_refused_schematic_is_a_bad_request(client: Client) -> None:
 @pytest.mark.parametrize(
     "path", ["v1.3.0/metal-amd64.iso", "v1.13.9/metal-mips.iso", "v1.13.9/metal-amd64.exe", "latest/metal-amd64.iso"]
 )
-def test_what_the_factory_does_not_make_is_not_found(client: Client, path: str) -> None:
+def test_unsupported_image_is_not_found(client: Client, path: str) -> None:
     assert client("GET", f"/image/{EMPTY}/{path}")[0] == 404
 
 
@@ -121,7 +121,7 @@ def test_what_the_factory_does_not_make_is_not_found(client: Client, path: str) 
         ("iso", b"\0" * 32768 + b"\1CD001"),
     ],
 )
-def test_images_begin_as_their_formats_do(client: Client, kind: str, magic: bytes) -> None:
+def test_images_start_with_the_magic_of_their_format(client: Client, kind: str, magic: bytes) -> None:
     content = client("GET", f"/image/{EMPTY}/v1.13.9/metal-amd64.{kind}")[2]
     assert content.startswith(magic)
 
@@ -140,7 +140,7 @@ def test_the_extensions_of_a_version_are_listed(client: Client) -> None:
     assert client("GET", "/version/v0.1.0/extensions/official")[0] == 404
 
 
-def test_only_those_who_trust_the_labs_ca_speak_to_it(client: Client) -> None:
+def test_client_without_the_lab_ca_rejects_the_certificate(client: Client) -> None:
     client.context = ssl.create_default_context()
     with pytest.raises(ssl.SSLCertVerificationError):
         client("GET", "/versions")

@@ -1,4 +1,4 @@
-"""The lab from its command line, with a program of one output."""
+"""``talos-stacks-lab`` end to end, with a minimal Pulumi program."""
 
 import os
 import signal
@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -17,33 +18,33 @@ from tests.checkout import ROOT
 from tests.simulator.simulation.conftest import STACK, Lab
 from tests.waiting import eventually
 
-sealed_only = pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
+needs_namespaces = pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
 LOOPBACK = STACK.replace("192.168.7.", "127.0.77.")
-NOPE = "there is no stack nope in {}; there are: other, trial\n"
+UNKNOWN_STACK = "there is no stack nope in {}; there are: other, trial\n"
 
 
 def processes_of(home: Path) -> list[str]:
-    """The command lines of everything that runs for the runs in this folder."""
-    found = []
+    """Return the command lines of all processes that belong to the labs in ``home``."""
+    commands = []
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit():
             try:
                 if str(home).encode() in (entry / "environ").read_bytes():
-                    found.append((entry / "cmdline").read_bytes().replace(b"\0", b" ").decode())
+                    commands.append((entry / "cmdline").read_bytes().replace(b"\0", b" ").decode())
             except OSError:
                 continue
-    return [command for command in found if command and "pytest" not in command]
+    return [command for command in commands if command and "pytest" not in command]
 
 
-@sealed_only
-def test_a_stack_comes_up_under_its_own_addresses_and_goes_without_a_trace(lab: Lab) -> None:
+@needs_namespaces
+def test_up_uses_the_stack_addresses_and_down_leaves_nothing(lab: Lab) -> None:
     up = lab("up", "trial")
     assert up.returncode == 0, up.stdout + up.stderr
     run = lab.run()
     assert "make lab-down STACK=trial" in up.stdout
     assert {path.stat().st_mode & 0o077 for path in (run.folder, run.passphrase, run.socket)} == {0}
-    answer = lab("run", "trial", "--", "pulumi", "stack", "output", "--json")
-    assert answer.stdout.strip() == '{\n  "password": "[secret]"\n}'
+    output = lab("run", "trial", "--", "pulumi", "stack", "output", "--json")
+    assert output.stdout.strip() == '{\n  "password": "[secret]"\n}'
     assert [machine["address"] for machine in control.machines(at=run.socket)] == ["192.168.7.11", "192.168.7.21"]
     assert (lab.project / "Pulumi.trial.yaml").read_text() == STACK
 
@@ -51,26 +52,26 @@ def test_a_stack_comes_up_under_its_own_addresses_and_goes_without_a_trace(lab: 
     assert (down.returncode, run.folder.exists(), run.socket.exists()) == (0, False, False)
     eventually(lambda: not processes_of(lab.home), what="every process to end")
     again = lab("down", "trial")
-    assert (again.returncode, again.stdout) == (0, "the lab of trial is not up\n"), "ending what is not there is fine"
+    assert (again.returncode, again.stdout) == (0, "the lab for stack trial is not running\n")
 
 
 @pytest.mark.parametrize("command", ["start", "up"])
-def test_two_at_once_take_turns_and_the_second_finds_it_up(lab: Lab, command: str) -> None:
+def test_concurrent_commands_start_only_one_lab(lab: Lab, command: str) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
-    with ThreadPoolExecutor() as both:
-        ended = [result.result() for result in [both.submit(lab, command, "trial") for _ in range(2)]]
-    first, second = sorted(ended, key=lambda result: "is already up" in result.stdout)
-    for result in ended:
+    with ThreadPoolExecutor() as executor:
+        results = [result.result() for result in [executor.submit(lab, command, "trial") for _ in range(2)]]
+    first, second = sorted(results, key=lambda result: "is already running" in result.stdout)
+    for result in results:
         assert result.returncode == 0, result.stdout + result.stderr
-    assert "is already up" not in first.stdout
-    assert "is already up" in second.stdout
+    assert "is already running" not in first.stdout
+    assert "is already running" in second.stdout
     assert len([line for line in processes_of(lab.home) if "talos_stacks.simulator.simulation" in line]) == 1
     assert lab("down").returncode == 0
     assert list(lab.home.iterdir()) == []
 
 
-@sealed_only
-def test_what_is_left_running_inside_ends_with_the_lab(lab: Lab) -> None:
+@needs_namespaces
+def test_down_stops_commands_running_in_the_lab(lab: Lab) -> None:
     assert lab("start", "trial").returncode == 0
     command = [
         sys.executable,
@@ -84,23 +85,23 @@ def test_what_is_left_running_inside_ends_with_the_lab(lab: Lab) -> None:
         "sleep",
         "1000",
     ]
-    left = subprocess.Popen(command, cwd=ROOT, env=os.environ | {"LAB_HOME": str(lab.home)})
-    eventually(lambda: any(line.startswith("sleep ") for line in processes_of(lab.home)), what="it to be inside")
+    sleeper = subprocess.Popen(command, cwd=ROOT, env=os.environ | {"LAB_HOME": str(lab.home)})
+    eventually(lambda: any(line.startswith("sleep ") for line in processes_of(lab.home)), what="sleep to start")
     assert lab("down").returncode == 0
-    assert left.wait(timeout=60) == 128 + signal.SIGTERM
+    assert sleeper.wait(timeout=60) == 128 + signal.SIGTERM
 
 
-@sealed_only
-def test_a_lab_that_is_ended_while_it_comes_up_says_so(lab: Lab) -> None:
-    begun = lab.project / "begun"
-    (lab.project / "__main__.py").write_text(f"import time\nopen({str(begun)!r}, 'w')\ntime.sleep(1000)\n")
-    with ThreadPoolExecutor() as other:
-        up = other.submit(lab, "up", "trial")
-        eventually(begun.exists, what="the program to begin")
+@needs_namespaces
+def test_lab_stopped_during_up_is_reported(lab: Lab) -> None:
+    marker = lab.project / "begun"
+    (lab.project / "__main__.py").write_text(f"import time\nopen({str(marker)!r}, 'w')\ntime.sleep(1000)\n")
+    with ThreadPoolExecutor() as executor:
+        up = executor.submit(lab, "up", "trial")
+        eventually(marker.exists, what="the program to start")
         assert lab("down", "trial").returncode == 0
-        ended = up.result()
-    assert ended.returncode != 0
-    assert ended.stdout.endswith("\nThe lab of trial was ended in the meantime.\n")
+        result = up.result()
+    assert result.returncode != 0
+    assert result.stdout.endswith("\nThe lab was stopped during the rehearsal.\n")
     assert list(lab.home.iterdir()) == []
 
 
@@ -108,13 +109,13 @@ def test_a_stack_on_loopback_runs_without_a_namespace(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     started = lab("start", "trial", LAB_NETWORK="loopback")
     assert started.returncode == 0, started.stderr
-    assert "no sealed network" in started.stdout
+    assert "without an isolated network" in started.stdout
     assert lab("run", "trial", "--", "pulumi", "preview").returncode == 0
     assert lab("down").returncode == 0
     eventually(lambda: not processes_of(lab.home), what="every process to end")
 
 
-def test_the_engine_has_nothing_to_warn_of_in_the_labs_plugins(lab: Lab) -> None:
+def test_lab_plugins_cause_no_pulumi_warnings(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     (lab.project / "__main__.py").write_text("import pulumiverse_talos as t\nt.machine.Secrets('machine-secrets')\n")
     previewed = lab("run", "trial", "--", "pulumi", "preview")
@@ -123,94 +124,98 @@ def test_the_engine_has_nothing_to_warn_of_in_the_labs_plugins(lab: Lab) -> None
     assert "warning" not in previewed.stdout + previewed.stderr
 
 
-def test_other_addresses_without_a_namespace_say_what_is_needed(lab: Lab) -> None:
-    refused = lab("start", "trial", LAB_NETWORK="loopback")
-    assert refused.returncode == 1
-    assert refused.stderr.startswith(
-        "Pulumi.trial.yaml uses addresses outside 127.0.0.0/8 (192.168.7.11, 192.168.7.21, 192.168.7.5), which need a "
-        "sealed network namespace, and "
+def test_non_loopback_addresses_require_a_namespace(lab: Lab) -> None:
+    result = lab("start", "trial", LAB_NETWORK="loopback")
+    assert result.returncode == 1
+    assert result.stderr.startswith(
+        "Pulumi.trial.yaml uses addresses outside 127.0.0.0/8 (192.168.7.11, 192.168.7.21 and 192.168.7.5), "
+        "which need an isolated network, but "
     )
     assert not lab.run().folder.exists()
 
 
-def test_an_address_that_is_taken_is_named_before_anything_starts(lab: Lab) -> None:
+def test_ports_in_use_are_reported_before_anything_starts(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     with socket.create_server(("127.0.77.11", 50000)), socket.create_server(("127.0.77.5", 6443)):
-        refused = lab("start", "trial", LAB_NETWORK="loopback")
-    assert refused.returncode == 1
-    assert refused.stderr == (
-        "something already listens at 127.0.77.11:50000, 127.0.77.5:6443, which the lab of trial needs; is it the"
-        " lab of another checkout? Then `make lab-down` there, or else end what it is\n"
+        result = lab("start", "trial", LAB_NETWORK="loopback")
+    assert result.returncode == 1
+    assert result.stderr == (
+        "the lab for stack trial cannot listen on 127.0.77.11:50000 and 127.0.77.5:6443: address in use. If a lab of"
+        " another checkout is running, run `make lab-down` there; otherwise stop the process that uses the port\n"
     )
     assert not lab.run().folder.exists()
 
 
-def test_a_platform_without_a_stand_in_is_named(lab: Lab) -> None:
+def test_unsupported_platform_is_rejected(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(STACK.replace("bare-metal", "vsphere"))
-    refused = lab("up", "trial")
-    assert refused.returncode == 1
+    result = lab("up", "trial")
+    assert result.returncode == 1
     assert (
-        "the lab has no stand-in for the platform vsphere; it can rehearse bare-metal, openstack, proxmox, scaleway"
-        in refused.stderr
+        "the lab cannot simulate the platform vsphere; it supports bare-metal, openstack, proxmox and scaleway"
+        in result.stderr
     )
 
 
-def test_a_lab_that_died_is_said_to_have_and_nothing_is_started_in_its_place(lab: Lab) -> None:
+def test_crashed_lab_is_reported_and_replaced_only_by_start(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0
     first = lab.run().settings()["pid"]
     os.kill(first, signal.SIGKILL)
-    eventually(lambda: not lifecycle.is_world(first), what="the world to end")
-    death = f"the lab of trial died with its machines: process {first} is gone; {lab.run().log} may say why."
-    cure = "`make rehearse STACK=trial` brings a new one up, `make lab-down STACK=trial` removes what is left"
+    eventually(lambda: not lifecycle.is_simulator(first), what="the simulator to exit")
+    reason = f"process {first} has exited"
+    error = f"the lab for stack trial crashed and its machines are lost: {reason}; see {lab.run().log}."
+    fix = "Start a new lab with `make rehearse STACK=trial`, or clean up with `make lab-down STACK=trial`"
     for command in (
         ("shell", "trial"),
         ("run", "trial", "--", "true"),
         ("status", "trial"),
         ("power", "trial", "a", "on"),
     ):
-        refused = lab(*command)
-        assert (refused.returncode, refused.stdout, refused.stderr) == (1, "", f"{death} {cure}\n")
-    every = lab("status")
-    assert every.returncode == 1
-    assert every.stdout.startswith(f"the lab of trial died: process {first} is gone; ")
+        result = lab(*command)
+        assert (result.returncode, result.stdout, result.stderr) == (1, "", f"{error} {fix}\n")
+    all_labs = lab("status")
+    assert all_labs.returncode == 1
+    assert all_labs.stdout.startswith(f"the lab for stack trial crashed: {reason}; ")
     again = lab("start", "trial")
     assert again.returncode == 0
-    assert f"the lab of trial died: process {first} is gone; this is a new one" in again.stdout
+    assert f"the lab for stack trial crashed: {reason}; starting a new one" in again.stdout
     assert lab.run().settings()["pid"] != first
     assert lab("run", "trial", "--", "true").returncode == 0
 
 
-def test_faults_and_power_are_switched_from_the_command_line(lab: Lab) -> None:
+def test_fault_and_power_commands_control_machines(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     (lab.project / "Pulumi.other.yaml").write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0
     assert lab("fault", "trial", "cp-1", "drop", "every=4").stdout == "cp-1: drop every=4 answer=0\n"
-    shown = lab("status", "trial").stdout
-    assert "cp-1: drop every=4" in shown
-    assert "no invariant was violated" in shown
+    status = lab("status", "trial").stdout
+    assert "cp-1: drop every=4" in status
+    assert "no invariant was violated" in status
     assert lab("fault", "trial", "cp-1", "drop", "--clear").stdout == "cp-1: no fault\n"
     assert "drop" not in lab("status").stdout
     assert "off" in lab("power", "trial", "w-1", "off").stdout
     assert "booting" in lab("power", "trial", "w-1", "on").stdout
     for arguments, message in [
-        (("fault", "trial", "cp-9", "drop"), "there is no machine cp-9; there are: cp-1, w-1\n"),
-        (("fault", "trial", "cp-1", "drop", "every"), "every: a fault's argument is KEY=NUMBER, like every=3\n"),
-        (("fault", "trial", "cp-1", "drop", "every=1", "every=2"), "every=1 every=2: each argument is given once\n"),
+        (("fault", "trial", "cp-9", "drop"), "unknown machine cp-9; machines in this lab: cp-1, w-1\n"),
+        (("fault", "trial", "cp-1", "drop", "every"), "every: expected KEY=NUMBER, such as every=3\n"),
+        (
+            ("fault", "trial", "cp-1", "drop", "every=1", "every=2"),
+            "every=1 every=2: duplicate argument; pass each one only once\n",
+        ),
         (("fault", "trial", "cp-1", "drop", "at=1"), "drop does not take 'at'; it takes every and answer\n"),
-        (("fault", "trial", "cp-1", "drop", "every=1.5"), f"every of drop is 1.5; it must be {EVERY.means}\n"),
+        (("fault", "trial", "cp-1", "drop", "every=1.5"), f"every of drop is 1.5; it must be {EVERY.description}\n"),
         (
             ("fault", "trial", "cp-1", "drop", "every=1", "--clear"),
-            "--clear takes no numbers: leave out every=1\n",
+            "--clear takes no arguments; remove every=1\n",
         ),
-        (("status", "other"), "the lab of other is not up; `make lab` or `make rehearse STACK=other` starts it\n"),
-        *(((command, "nope"), NOPE.format(lab.project)) for command in ("status", "shell", "down")),
+        (("status", "other"), "the lab for stack other is not running; start it with `make rehearse STACK=other`\n"),
+        *(((command, "nope"), UNKNOWN_STACK.format(lab.project)) for command in ("status", "shell", "down")),
     ]:
-        refused = lab(*arguments)
-        assert (refused.returncode, refused.stderr) == (1, message)
+        result = lab(*arguments)
+        assert (result.returncode, result.stderr) == (1, message)
 
 
-def test_a_machine_added_to_the_stack_file_is_racked_before_the_engine_runs(lab: Lab) -> None:
+def test_new_node_gets_a_machine_before_pulumi_runs(lab: Lab) -> None:
     path = lab.project / "Pulumi.trial.yaml"
     path.write_text(LOOPBACK)
     assert lab("start", "trial").returncode == 0
@@ -221,7 +226,27 @@ def test_a_machine_added_to_the_stack_file_is_racked_before_the_engine_runs(lab:
     assert names == ["cp-1", "w-1", "w-2"]
 
 
-def test_the_exit_code_is_that_of_the_command_inside(lab: Lab) -> None:
+def test_version_flag_prints_the_package_version(lab: Lab) -> None:
+    result = lab("--version")
+    assert (result.returncode, result.stdout) == (0, f"talos-stacks-lab {version('talos-stacks')}\n")
+
+
+def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
+    (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
+    assert lab("start", "trial").returncode == 0
+    script = lab.project / "commands"
+    script.write_text(
+        "#!/bin/sh -e\ntalos-stacks --version\ntalos-stacks-lab --version\ntalos-stacks-pulumi recover --help\n"
+    )
+    script.chmod(0o755)
+    for arguments in (("run", "trial", "--", str(script)), ("shell", "trial")):
+        result = lab(*arguments, PATH=os.defpath, SHELL=str(script))
+        assert result.returncode == 0, result.stderr
+        release = version("talos-stacks")
+        assert f"talos-stacks {release}\ntalos-stacks-lab {release}\nusage: " in result.stdout
+
+
+def test_run_returns_the_exit_code_of_the_command(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("run", "trial", "--", "sh", "-c", "exit 7").returncode == 7
     assert lab("run", "trial").returncode == 1
@@ -229,40 +254,40 @@ def test_the_exit_code_is_that_of_the_command_inside(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("name", ["..", "../project", "a/b", ".engine"])
-def test_what_is_not_the_name_of_a_stack_is_never_removed(lab: Lab, name: str) -> None:
-    refused = lab("down", name)
-    assert refused.returncode == 2
-    assert f"{name!r} is not the name of a stack" in refused.stderr
+def test_down_rejects_an_invalid_stack_name(lab: Lab, name: str) -> None:
+    result = lab("down", name)
+    assert result.returncode == 2
+    assert f"{name!r} is not a valid stack name" in result.stderr
     assert lab.project.exists()
 
 
-def test_a_program_that_fails_leaves_the_lab_up_and_its_code(lab: Lab) -> None:
+def test_failing_program_leaves_the_lab_running(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     (lab.project / "__main__.py").write_text("import pulumi\nraise pulumi.RunError('the stack is wrong')\n")
     failed = lab("up", "trial")
     assert failed.returncode != 0
     assert "error: the stack is wrong" in failed.stdout
-    assert "The lab stays up" in failed.stdout
+    assert "The lab is still running" in failed.stdout
     assert "make recover" not in failed.stdout
-    assert lifecycle.alive(lab.run())
+    assert lifecycle.is_running(lab.run())
 
 
-def test_a_run_that_was_killed_names_the_command_that_makes_the_stack_ready_again(lab: Lab) -> None:
+def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     program = lab.project / "__main__.py"
     healthy = program.read_text()
-    program.write_text(  # the engine is the parent of the language host
+    program.write_text(  # Pulumi is the parent of the language host
         "import os, signal\n"
         "status = open(f'/proc/{os.getppid()}/stat').read().rpartition(')')[2].split()\n"
         "os.kill(int(status[1]), signal.SIGKILL)\n"
     )
-    cure = "  .venv/bin/talos-stacks-lab run trial -- make recover STACK=trial\n"
+    recovery = "  .venv/bin/talos-stacks-lab run trial -- make recover STACK=trial\n"
     killed = lab("up", "trial")
     assert killed.returncode == 128 + signal.SIGKILL
-    assert killed.stdout.endswith(f"Before the next one:\n{cure}Again: make rehearse STACK=trial\n")
+    assert killed.stdout.endswith(f"before the next one:\n{recovery}To retry: make rehearse STACK=trial\n")
     program.write_text(healthy)
     again = lab("run", "trial", "--", "pulumi", "up", "--yes", "--skip-preview")
-    assert "currently locked" in again.stderr and again.stderr.endswith(cure)
+    assert "currently locked" in again.stderr and again.stderr.endswith(recovery)
     assert (
         lab(
             "run", "trial", "--", sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "trial"
@@ -272,7 +297,7 @@ def test_a_run_that_was_killed_names_the_command_that_makes_the_stack_ready_agai
     assert lab("up", "trial").returncode == 0
 
 
-def test_operations_that_never_ended_are_read_from_the_state(tmp_path: Path) -> None:
+def test_pending_operations_are_read_from_the_state(tmp_path: Path) -> None:
     stacks = tmp_path / ".pulumi" / "stacks" / "talos-stacks"
     stacks.mkdir(parents=True)
     files = StateFiles(f"file://{tmp_path}", "trial")
@@ -282,67 +307,67 @@ def test_operations_that_never_ended_are_read_from_the_state(tmp_path: Path) -> 
         assert len(files.pending()) == count
 
 
-def test_a_home_that_is_no_folder_is_refused(lab: Lab, tmp_path: Path) -> None:
+def test_unusable_lab_home_is_rejected(lab: Lab, tmp_path: Path) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     (file := tmp_path / "file").touch()
     (loop := tmp_path / "loop").symlink_to("loop")
     for home, reason in [
         (file, f"{file} is a file"),
         (file / "below", f"{file} is a file"),
-        (loop, "its links lead to themselves"),
-        (tmp_path / "a:b", "PATH cannot hold a ':'"),
+        (loop, "it is a symlink loop"),
+        (tmp_path / "a:b", "a folder on PATH cannot contain ':'"),
         (tmp_path / ("a" * 300), "File name too long"),
     ]:
-        refusal = f"LAB_HOME is '{home}': {reason}; name a folder, or leave it out for .lab/ beside the stack files\n"
+        error = f"LAB_HOME is '{home}': {reason}; set it to a folder, or unset it to use .lab/ in the project\n"
         for command in (["up", "trial"], ["status"], ["down"]):
-            refused = lab(*command, LAB_HOME=str(home))
-            assert (refused.returncode, refused.stdout, refused.stderr) == (1, "", refusal)
+            result = lab(*command, LAB_HOME=str(home))
+            assert (result.returncode, result.stdout, result.stderr) == (1, "", error)
 
 
 @pytest.mark.parametrize(
     ("variable", "value", "message"),
     [
-        ("LAB_PLUGINS", "rael", "it can be 'real', or left out to use the stand-in for the Talos provider"),
-        ("LAB_NETWORK", "none", "it can be 'loopback', or left out to seal the network where that is possible"),
-        ("LAB_IMPORT", "true", "it can be 'yes', or left out to make machine secrets up"),
-        ("LAB_SPEED", "fast", "it must be a number above 0: simulated seconds per real second"),
+        ("LAB_PLUGINS", "rael", "set it to 'real', or unset it to use the fake Talos provider"),
+        ("LAB_NETWORK", "none", "set it to 'loopback', or unset it to use an isolated network where possible"),
+        ("LAB_IMPORT", "true", "set it to 'yes', or unset it to generate machine secrets"),
+        ("LAB_SPEED", "fast", "it must be a positive number of simulated seconds per real second"),
     ],
 )
-def test_a_setting_that_nobody_knows_is_refused(lab: Lab, variable: str, value: str, message: str) -> None:
+def test_invalid_variable_value_is_rejected(lab: Lab, variable: str, value: str, message: str) -> None:
     for command in ("start", "up"):
-        refused = lab(command, "trial", **{variable: value})
-        assert (refused.returncode, refused.stderr) == (1, f"{variable} is {value!r}; {message}\n")
+        result = lab(command, "trial", **{variable: value})
+        assert (result.returncode, result.stderr) == (1, f"{variable} is {value!r}; {message}\n")
     assert not lab.home.exists()
 
 
-def test_settings_that_come_too_late_are_said_to_be_ignored(lab: Lab) -> None:
+def test_running_lab_reports_ignored_variables(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("start", "trial", LAB_SPEED="40").returncode == 0
-    ignored = "is ignored: this lab was started with other settings; `make lab-down STACK=trial` ends it\n"
-    assert f"==> LAB_SPEED=30 {ignored}" in lab("start", "trial", LAB_SPEED="30").stdout
-    told = lab("run", "trial", "--", "true", LAB_SPEED="40.0", LAB_PLUGINS="real")
-    assert (told.returncode, told.stderr) == (0, f"==> LAB_PLUGINS=real {ignored}")
+    reason = "the lab was started with other settings; stop it first with `make lab-down STACK=trial`\n"
+    assert f"==> ignoring LAB_SPEED=30: {reason}" in lab("start", "trial", LAB_SPEED="30").stdout
+    result = lab("run", "trial", "--", "true", LAB_SPEED="40.0", LAB_PLUGINS="real")
+    assert (result.returncode, result.stderr) == (0, f"==> ignoring LAB_PLUGINS=real: {reason}")
     assert lab("run", "trial", "--", "true", LAB_SPEED="40").stderr == ""
 
 
-def test_everything_that_is_wrong_is_said_before_anything_is_started(lab: Lab) -> None:
-    wrong = LOOPBACK.replace("role: worker", "role: servant").replace("interface: eth0", "interfaces: eth0")
-    (lab.project / "Pulumi.trial.yaml").write_text(wrong)
-    refused = lab("up", "trial")
-    assert refused.returncode == 1
+def test_all_findings_are_reported_before_anything_starts(lab: Lab) -> None:
+    invalid = LOOPBACK.replace("role: worker", "role: servant").replace("interface: eth0", "interfaces: eth0")
+    (lab.project / "Pulumi.trial.yaml").write_text(invalid)
+    result = lab("up", "trial")
+    assert result.returncode == 1
     checked = subprocess.run(
         [sys.executable, "-m", "talos_stacks.cli", "check", "--project", str(lab.project), "--stack", "trial"],
         cwd=ROOT,
         capture_output=True,
         text=True,
     )
-    assert refused.stdout == checked.stdout
+    assert result.stdout == checked.stdout
     assert "nodes[1].role" in checked.stdout and "network.interfaces" in checked.stdout
-    assert refused.stderr == "nothing was started\n"
+    assert result.stderr == "nothing was started\n"
     assert not lab.home.exists()
 
 
-def test_a_secret_that_nobody_set_yet_is_made_up_after_a_warning(lab: Lab) -> None:
+def test_unset_secret_is_generated_with_a_warning(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     patch = "machine: {sysctls: {kernel.domainname: {{ secret(name='mine') | flow }}}}\n"
     (lab.project / "patches/all/70-own.yaml.j2").write_text(patch)
@@ -354,28 +379,26 @@ def test_a_secret_that_nobody_set_yet_is_made_up_after_a_warning(lab: Lab) -> No
     assert "mine" not in (lab.project / "Pulumi.trial.yaml").read_text()
 
 
-def test_asking_a_world_that_is_not_there_is_an_error_of_one_line(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with pytest.raises(control.ControlError, match=r"no lab answers at .*; `make lab` starts one"):
+def test_control_client_explains_a_missing_simulator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(control.ControlError, match=r"cannot connect to a lab at .*; start one with `make lab`"):
         control.machines(at=tmp_path / "none.sock")
     monkeypatch.delenv(control.VARIABLE, raising=False)
-    with pytest.raises(control.ControlError, match="LAB_SOCKET is not set: this runs outside the lab"):
+    with pytest.raises(control.ControlError, match="LAB_SOCKET is not set; run this command inside a lab"):
         control.machines()
 
 
-def test_real_plugins_that_are_missing_are_named(lab: Lab, tmp_path: Path) -> None:
+def test_missing_real_plugins_are_reported(lab: Lab, tmp_path: Path) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     path = os.pathsep.join([str(Path(sys.executable).parent), "/usr/bin", "/bin"])
     home = tmp_path / "pulumi-home"
-    refused = lab("start", "trial", LAB_PLUGINS="real", PATH=path, PULUMI_HOME=str(home))
-    assert refused.returncode == 1
-    assert refused.stderr.startswith(
-        f"LAB_PLUGINS=real: pulumi-resource-talos is neither on PATH nor in {home}/plugins; install it"
+    result = lab("start", "trial", LAB_PLUGINS="real", PATH=path, PULUMI_HOME=str(home))
+    assert result.returncode == 1
+    assert result.stderr.startswith(
+        f"LAB_PLUGINS=real: cannot find pulumi-resource-talos on PATH or in {home}/plugins; install it"
     )
 
 
-def test_real_plugins_take_the_place_of_the_stand_ins_but_not_of_the_hypervisor(lab: Lab, tmp_path: Path) -> None:
+def test_real_plugins_replace_only_the_fake_talos_provider(lab: Lab, tmp_path: Path) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     installed = tmp_path / "pulumi-home" / "plugins" / "resource-talos-v0.8.1" / "pulumi-resource-talos"
     installed.parent.mkdir(parents=True)
@@ -385,8 +408,8 @@ def test_real_plugins_take_the_place_of_the_stand_ins_but_not_of_the_hypervisor(
     assert not (run.bin / "pulumi-resource-talos").exists()
     assert (run.bin / "pulumi-resource-proxmoxve").exists()
     assert (run.folder / "home" / "plugins" / installed.parent.name / installed.name).exists()
-    assert lab("start", "trial").returncode == 0, "the next start may choose otherwise"
+    assert lab("start", "trial").returncode == 0, "a later start can switch back"
     assert (run.bin / "pulumi-resource-talos").exists()
     assert installed.exists()
     assert lab("down").returncode == 0
-    assert installed.exists(), "what is the user's own stays"
+    assert installed.exists(), "the user's own plugins are not deleted"

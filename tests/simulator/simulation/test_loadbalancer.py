@@ -1,4 +1,4 @@
-"""The load balancer of the lab, on loopback addresses."""
+"""The lab's load balancer, on loopback addresses."""
 
 import asyncio
 import contextlib
@@ -16,8 +16,8 @@ NETWORK = f"127.90.{os.getpid() % 250}"
 PORT = 26443
 
 
-async def answering(name: str, octet: int) -> asyncio.Server:
-    """A server that says its name, then what it is told until the end."""
+async def start_backend(name: str, octet: int) -> asyncio.Server:
+    """Start a backend that replies with its name and the first line it receives."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(name.encode() + b" " + await reader.readline())
@@ -27,57 +27,59 @@ async def answering(name: str, octet: int) -> asyncio.Server:
     return await asyncio.start_server(serve, f"{NETWORK}.{octet}", PORT)
 
 
-async def ask(text: str = "hello") -> str:
+async def request(text: str = "hello") -> str:
     reader, writer = await asyncio.open_connection(f"{NETWORK}.5", PORT)
     writer.write(text.encode() + b"\n")
-    answer = await asyncio.wait_for(reader.read(), 60)
+    response = await asyncio.wait_for(reader.read(), 60)
     writer.close()
-    return answer.decode()
+    return response.decode()
 
 
 @pytest_asyncio.fixture
 async def balancer() -> AsyncIterator[LoadBalancer]:
-    found = LoadBalancer([f"{NETWORK}.{octet}" for octet in (11, 12, 13)], PORT)
-    await found.listen(f"{NETWORK}.5", PORT)
-    yield found
-    found.close()
+    proxy = LoadBalancer([f"{NETWORK}.{octet}" for octet in (11, 12, 13)], PORT)
+    await proxy.listen(f"{NETWORK}.5", PORT)
+    yield proxy
+    proxy.close()
 
 
 @pytest.mark.usefixtures("balancer")
-async def test_control_planes_take_turns_and_one_that_is_down_is_passed_over() -> None:
-    servers = [await answering("one", 11), await answering("three", 13)]
-    answers = [await ask() for _ in range(3)]
-    assert {answer.split()[0] for answer in answers} == {"one", "three"}
-    assert all(answer.endswith("hello\n") for answer in answers)
+async def test_round_robin_skips_a_backend_that_is_down() -> None:
+    servers = [await start_backend("one", 11), await start_backend("three", 13)]
+    responses = [await request() for _ in range(3)]
+    assert {response.split()[0] for response in responses} == {"one", "three"}
+    assert all(response.endswith("hello\n") for response in responses)
     for server in servers:
         server.close()
 
 
-async def test_one_that_is_not_ready_is_asked_only_where_no_other_answers() -> None:
-    found = LoadBalancer([f"{NETWORK}.{octet}" for octet in (11, 12)], PORT, ready=lambda it: it.endswith(".12"))
-    await found.listen(f"{NETWORK}.5", PORT)
-    starting, ready = await answering("starting", 11), await answering("ready", 12)
-    assert {await ask() for _ in range(4)} == {"ready hello\n"}
+async def test_unready_backend_is_only_a_last_resort() -> None:
+    proxy = LoadBalancer(
+        [f"{NETWORK}.{octet}" for octet in (11, 12)], PORT, ready=lambda address: address.endswith(".12")
+    )
+    await proxy.listen(f"{NETWORK}.5", PORT)
+    starting, ready = await start_backend("starting", 11), await start_backend("ready", 12)
+    assert {await request() for _ in range(4)} == {"ready hello\n"}
     ready.close()
-    assert await ask() == "starting hello\n"
+    assert await request() == "starting hello\n"
     starting.close()
-    found.close()
+    proxy.close()
 
 
 @pytest.mark.usefixtures("balancer")
-async def test_with_every_control_plane_down_the_connection_ends() -> None:
-    assert await ask() == ""
+async def test_connection_closes_when_all_backends_are_down() -> None:
+    assert await request() == ""
 
 
-async def test_large_answers_arrive_whole(balancer: LoadBalancer) -> None:
-    servers = [await answering("x" * 300_000, octet) for octet in (11, 12, 13)]
-    assert len(await ask()) == 300_000 + len(" hello\n")
+async def test_large_responses_arrive_complete(balancer: LoadBalancer) -> None:
+    servers = [await start_backend("x" * 300_000, octet) for octet in (11, 12, 13)]
+    assert len(await request()) == 300_000 + len(" hello\n")
     for server in servers:
         server.close()
 
 
-async def test_closing_cuts_what_is_open(balancer: LoadBalancer) -> None:
-    servers = [await answering("one", octet) for octet in (11, 12, 13)]
+async def test_close_drops_open_connections(balancer: LoadBalancer) -> None:
+    servers = [await start_backend("one", octet) for octet in (11, 12, 13)]
     reader, writer = await asyncio.open_connection(f"{NETWORK}.5", PORT)
     writer.write(b"part of a line")
     await writer.drain()
@@ -95,8 +97,8 @@ def stack(**cluster: object) -> StackFile:
     return StackFile("trial", Path("Pulumi.trial.yaml"), cluster)
 
 
-def test_addresses_of_load_balancers_answer_and_the_endpoints_name_leads_there() -> None:
-    found = stack(
+def test_endpoint_hostname_resolves_to_the_load_balancers() -> None:
+    stack_file = stack(
         endpoint="https://k8s.example.net:443",
         apiServer={"loadBalancers": ["10.9.0.5", "10.9.0.6", "fd00::5", 7]},
         nodes=[
@@ -104,28 +106,28 @@ def test_addresses_of_load_balancers_answer_and_the_endpoints_name_leads_there()
             {"name": "w", "role": "worker", "address": "10.1.0.21"},
         ],
     )
-    assert (found.load_balancers, found.endpoint_port) == (["10.9.0.5", "10.9.0.6", "fd00::5"], 443)
-    assert found.control_planes == ["10.1.0.11"]
-    assert found.names()["k8s.example.net"] == ["10.9.0.5", "10.9.0.6", "fd00::5"]
-    assert {str(address) for address in found.addresses} >= {"10.9.0.5", "10.9.0.6"}
+    assert (stack_file.load_balancers, stack_file.endpoint_port) == (["10.9.0.5", "10.9.0.6", "fd00::5"], 443)
+    assert stack_file.control_planes == ["10.1.0.11"]
+    assert stack_file.names()["k8s.example.net"] == ["10.9.0.5", "10.9.0.6", "fd00::5"]
+    assert {str(address) for address in stack_file.addresses} >= {"10.9.0.5", "10.9.0.6"}
 
 
-def test_one_that_the_platform_makes_is_in_the_network_of_the_machines() -> None:
+def test_only_addresses_in_the_node_network_are_managed() -> None:
     addresses = {"loadBalancers": ["172.16.20.5", "203.0.113.9"]}
     network = {"nodes": ["x", "172.16.20.0/24", "fd00::/64"]}
-    found = stack(apiServer=addresses, network=network, platform={"kind": "scaleway", "loadBalancer": "LB-S"})
-    assert found.made_load_balancers == ["172.16.20.5"]
+    stack_file = stack(apiServer=addresses, network=network, platform={"kind": "scaleway", "loadBalancer": "LB-S"})
+    assert stack_file.made_load_balancers == ["172.16.20.5"]
     assert stack(apiServer=addresses, network=network, platform={"kind": "scaleway"}).made_load_balancers == []
 
 
-def test_odd_content_is_no_load_balancer() -> None:
-    for odd in ({"apiServer": 3}, {"apiServer": {"loadBalancers": "x"}}, {"endpoint": "https://[x"}):
-        assert (stack(**odd).load_balancers, stack(**odd).endpoint_port) == ([], 6443)
+def test_invalid_content_gives_no_load_balancer() -> None:
+    for invalid in ({"apiServer": 3}, {"apiServer": {"loadBalancers": "x"}}, {"endpoint": "https://[x"}):
+        assert (stack(**invalid).load_balancers, stack(**invalid).endpoint_port) == ([], 6443)
 
 
-def test_the_endpoint_leads_to_the_control_planes_of_a_kubeadm_cluster_too() -> None:
+def test_endpoint_hostname_includes_kubeadm_control_planes() -> None:
     old = {"nodes": [{"name": "old", "role": "controlplane", "address": "10.1.0.11"}]}
     nodes = [{"name": "new", "role": "controlplane", "address": address} for address in ("10.1.0.11", "10.1.0.12")]
-    found = stack(endpoint="https://k8s.example.net:6443", kubeadm=old, nodes=nodes)
-    assert found.names()["k8s.example.net"] == ["10.1.0.11", "10.1.0.12"]
-    assert found.endpoint_host == "k8s.example.net"
+    stack_file = stack(endpoint="https://k8s.example.net:6443", kubeadm=old, nodes=nodes)
+    assert stack_file.names()["k8s.example.net"] == ["10.1.0.11", "10.1.0.12"]
+    assert stack_file.endpoint_host == "k8s.example.net"

@@ -1,4 +1,4 @@
-"""The sealed network."""
+"""The isolated network namespace."""
 
 import os
 import subprocess
@@ -15,7 +15,7 @@ from tests.checkout import ROOT
 SEALED = """
 import sys
 from pathlib import Path
-from lab import namespace
+from talos_stacks.simulator import namespace
 namespace.seal({Path("/etc/hosts"): Path(sys.argv[1])})
 print("sealed", flush=True)
 sys.stdin.read()
@@ -29,7 +29,7 @@ with socket.create_server(("fd00::121", 443), family=socket.AF_INET6):
     with socket.create_connection(("fd00::121", 443)) as client:
         print(client.getpeername()[0])
 print(socket.gethostbyname("factory.example.org"))
-for target in ("192.0.2.77", "1.1.1.1"):
+for target in ("192.0.2.77", "198.51.100.1"):
     try:
         socket.create_connection((target, 53), timeout=5)
     except OSError as error:
@@ -59,7 +59,7 @@ def inside(pid: int, *command: str) -> "subprocess.CompletedProcess[str]":
 
 
 @needs_namespaces
-def test_every_address_answers_inside_and_nothing_outside_can_be_reached(sealed: int) -> None:
+def test_every_address_is_local_and_nothing_leaves_the_namespace(sealed: int) -> None:
     result = inside(sealed, sys.executable, "-c", PROBE)
     assert result.stdout.splitlines() == [
         "192.168.1.121",
@@ -72,35 +72,36 @@ def test_every_address_answers_inside_and_nothing_outside_can_be_reached(sealed:
 
 
 @needs_namespaces
-def test_a_command_inside_keeps_its_folder_and_its_exit_code(sealed: int) -> None:
+def test_command_keeps_its_working_directory_and_exit_code(sealed: int) -> None:
     result = inside(sealed, "sh", "-c", "pwd; exit 7")
     assert (result.returncode, result.stdout.strip()) == (7, str(ROOT / "tests"))
 
 
 @needs_namespaces
-def test_a_command_that_is_not_there_is_said_in_one_line(sealed: int) -> None:
+def test_missing_command_is_reported_in_one_line(sealed: int) -> None:
     result = inside(sealed, "no-such-command")
     assert (result.returncode, result.stderr) == (127, "no-such-command: No such file or directory\n")
 
 
 @needs_namespaces
-def test_what_runs_inside_is_found_and_nothing_else(sealed: int) -> None:
-    outer = namespace.lab_of("self")
+@pytest.mark.parametrize("kind", ["mnt", "net"])
+def test_only_processes_inside_the_namespace_are_listed(sealed: int, kind: str) -> None:
+    outer = namespace.lab_of("self", kind)
     command = [sys.executable, "-m", "talos_stacks.simulator.namespace", str(sealed), "sh", "-c", "echo in; read line"]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert process.stdout
     process.stdout.readline()
     assert namespace.inside(sealed, outer) == [process.pid]
-    assert namespace.inside(os.getpid(), outer) == [], "a process that is not sealed has no company"
+    assert namespace.inside(os.getpid(), outer) == [], "a process that is not isolated has no lab"
     process.communicate(b"\n")
 
 
-def test_a_namespace_that_is_gone_says_so(tmp_path: Path) -> None:
-    ended = subprocess.Popen(["true"])
-    ended.wait()
-    result = inside(ended.pid, "true")
+def test_entering_a_namespace_that_is_gone_fails(tmp_path: Path) -> None:
+    exited = subprocess.Popen(["true"])
+    exited.wait()
+    result = inside(exited.pid, "true")
     assert result.returncode == 1
-    assert "is the lab still up?" in result.stderr
+    assert "is the lab still running?" in result.stderr
 
 
 def test_only_addresses_outside_loopback_need_a_namespace() -> None:
@@ -108,13 +109,13 @@ def test_only_addresses_outside_loopback_need_a_namespace() -> None:
     assert namespace.needs_namespace(addresses) == [IPv4Address("10.0.0.1")]
 
 
-def test_an_obstacle_names_what_to_enable(monkeypatch: pytest.MonkeyPatch) -> None:
-    refused = subprocess.CompletedProcess([], 1, "", "unshare: Operation not permitted\n")
-    monkeypatch.setattr(subprocess, "run", lambda *_, **__: refused)
+def test_blocked_namespace_error_names_the_sysctl(monkeypatch: pytest.MonkeyPatch) -> None:
+    denied = subprocess.CompletedProcess([], 1, "", "unshare: Operation not permitted\n")
+    monkeypatch.setattr(subprocess, "run", lambda *_, **__: denied)
     monkeypatch.setattr(namespace, "_sysctl", lambda name: "0" if name == "kernel/unprivileged_userns_clone" else None)
     assert namespace.obstacle() == (
-        "the kernel refuses a network namespace (unshare: Operation not permitted); "
-        "as root: sysctl -w kernel.unprivileged_userns_clone=1"
+        "the kernel does not allow a network namespace (unshare: Operation not permitted); "
+        "run as root: sysctl -w kernel.unprivileged_userns_clone=1"
     )
     monkeypatch.setattr(sys, "platform", "darwin")
     assert "need Linux" in (namespace.obstacle() or "")

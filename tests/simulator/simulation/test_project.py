@@ -1,4 +1,4 @@
-"""The copy of a stack file that the lab's engine works with."""
+"""The lab's copy of the project and its stack file."""
 
 import json
 import os
@@ -48,35 +48,35 @@ def checkout(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def run(tmp_path: Path) -> Run:
-    made = Run("trial", tmp_path / "runs")
-    made.create()
-    return made
+    run = Run("trial", tmp_path / "runs")
+    run.create()
+    return run
 
 
-def written(run: Run, checkout: Path) -> dict[str, object]:
+def write_copy(run: Run, checkout: Path) -> dict[str, object]:
     project.write(read("trial", checkout), run, checkout)
-    found = YAML(typ="safe").load((run.project / "Pulumi.trial.yaml").read_text())
-    assert isinstance(found, dict)
-    return found
+    document = YAML(typ="safe").load((run.project / "Pulumi.trial.yaml").read_text())
+    assert isinstance(document, dict)
+    return document
 
 
-def test_the_program_stays_where_it_is(run: Run, checkout: Path) -> None:
-    written(run, checkout)
-    found = YAML(typ="safe").load((run.project / "Pulumi.yaml").read_text())
-    assert found["main"] == str(checkout / "__main__.py")
-    assert found["runtime"]["options"]["virtualenv"] == str(checkout / ".venv")
+def test_copy_points_to_the_original_program(run: Run, checkout: Path) -> None:
+    write_copy(run, checkout)
+    document = YAML(typ="safe").load((run.project / "Pulumi.yaml").read_text())
+    assert document["main"] == str(checkout / "__main__.py")
+    assert document["runtime"]["options"]["virtualenv"] == str(checkout / ".venv")
 
 
-def test_secrets_get_lab_values_that_the_engine_can_read(run: Run, checkout: Path, engine: Path) -> None:
-    written(run, checkout)
-    told = subprocess.run(
+def test_generated_secrets_can_be_decrypted_by_pulumi(run: Run, checkout: Path, engine: Path) -> None:
+    write_copy(run, checkout)
+    result = subprocess.run(
         [engine, "config", "--show-secrets", "--json", "--cwd", run.project, "--stack", "trial"],
         env=os.environ | stack_environment(run, engine),
         capture_output=True,
         text=True,
     )
-    assert told.returncode == 0, told.stderr
-    values = json.loads(told.stdout)
+    assert result.returncode == 0, result.stderr
+    values = json.loads(result.stdout)
     names = ["password", "registryPassword", "chartKey", "proxmoxApiToken"]
     plain = [values[f"talos-stacks:{name}"]["value"] for name in names]
     assert all(values[f"talos-stacks:{name}"]["secret"] for name in names)
@@ -89,49 +89,49 @@ def test_secrets_get_lab_values_that_the_engine_can_read(run: Run, checkout: Pat
 
 def stack_environment(run: Run, engine: Path) -> dict[str, str]:
     environment = run.environment()
-    made = subprocess.run(
+    result = subprocess.run(
         [engine, "stack", "init", "trial", "--cwd", run.project], env=environment, capture_output=True, text=True
     )
-    assert made.returncode == 0, made.stderr
+    assert result.returncode == 0, result.stderr
     return environment
 
 
 @pytest.mark.parametrize("name", ["snapshotIdentity", "machineSecrets", "bootstrapToken"])
-def test_a_lab_starts_empty_and_without_what_opens_a_real_cluster_unless_asked(
+def test_copy_omits_real_cluster_credentials_and_restore_by_default(
     run: Run, checkout: Path, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     key, stack = f"talos-stacks:{name}", checkout / "Pulumi.trial.yaml"
     stack.write_text(f"{STACK}    bootstrap: {{recoverFrom: one.db.age}}\n  {key}: {{secure: v1:e:f}}\n")
-    config: Any = written(run, checkout)["config"]
+    config: Any = write_copy(run, checkout)["config"]
     assert "bootstrap" not in config["talos-stacks:cluster"] and key not in config
     copy = run.project / stack.name
     copy.write_text(f"{copy.read_text()}\n".replace("config:\n", f"config:\n  {key}: {{secure: v1:g:h}}\n"))
     monkeypatch.setenv("LAB_RECOVER", "yes")
-    config = written(run, checkout)["config"]
+    config = write_copy(run, checkout)["config"]
     assert config["talos-stacks:cluster"]["bootstrap"] == {"recoverFrom": "one.db.age"}
     assert config[key] == {"secure": "v1:g:h"}
 
 
-def test_a_value_made_up_once_stays_for_the_run(run: Run, checkout: Path) -> None:
-    first = written(run, checkout)
+def test_generated_secret_is_stable_across_rewrites(run: Run, checkout: Path) -> None:
+    first = write_copy(run, checkout)
     (checkout / "Pulumi.trial.yaml").write_text(STACK.replace("cp-1", "cp-2"))
-    second = written(run, checkout)
+    second = write_copy(run, checkout)
     for key in ("talos-stacks:password", "talos-stacks:registryPassword", "talos-stacks:proxmoxApiToken"):
         assert first["config"][key] == second["config"][key]  # type: ignore[index]
     assert first["encryptionsalt"] == second["encryptionsalt"]
     assert "cp-2" in (run.project / "Pulumi.trial.yaml").read_text()
 
 
-def test_everything_else_is_copied_letter_by_letter_and_the_original_left_alone(run: Run, checkout: Path) -> None:
-    found = written(run, checkout)
+def test_other_content_is_copied_verbatim_and_original_is_unchanged(run: Run, checkout: Path) -> None:
+    document = write_copy(run, checkout)
     text = (run.project / "Pulumi.trial.yaml").read_text()
     assert 'auto: "off"' in text
     assert "# a comment" in text
-    assert "secretsprovider" not in found
+    assert "secretsprovider" not in document
     assert (checkout / "Pulumi.trial.yaml").read_text() == STACK
 
 
-def test_names_of_the_stack_lead_into_the_lab(checkout: Path) -> None:
+def test_stack_hostnames_resolve_to_lab_addresses(checkout: Path) -> None:
     assert read("trial", checkout).names() == {
         "factory.talos.dev": [FACTORY_ADDRESS],
         "factory.example.internal": [FACTORY_ADDRESS],
@@ -140,7 +140,7 @@ def test_names_of_the_stack_lead_into_the_lab(checkout: Path) -> None:
     }
 
 
-def test_the_rack_holds_what_is_bought_and_a_hypervisor_makes_the_rest(checkout: Path) -> None:
+def test_only_bare_metal_machines_exist_before_an_update(checkout: Path) -> None:
     assert read("trial", checkout).hardware() == []
     (checkout / "Pulumi.trial.yaml").write_text(STACK.replace("kind: proxmox", "kind: bare-metal"))
     (machine,) = read("trial", checkout).hardware()
@@ -157,14 +157,14 @@ def test_the_rack_holds_what_is_bought_and_a_hypervisor_makes_the_rest(checkout:
         (None, "there is no stack trial"),
     ],
 )
-def test_a_stack_file_that_is_none_is_refused(checkout: Path, text: str | None, message: str) -> None:
+def test_missing_or_invalid_stack_file_is_rejected(checkout: Path, text: str | None, message: str) -> None:
     path = checkout / "Pulumi.trial.yaml"
     path.unlink() if text is None else path.write_text(text)
     with pytest.raises(StackError, match=message):
         read("trial", checkout)
 
 
-def test_odd_content_is_left_to_the_program(checkout: Path) -> None:
+def test_invalid_topology_is_left_to_the_program(checkout: Path) -> None:
     (checkout / "Pulumi.trial.yaml").write_text(
         "config: {talos-stacks:cluster: {nodes: 3, platform: [], network: x}}\n"
     )

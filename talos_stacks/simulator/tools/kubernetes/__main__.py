@@ -1,4 +1,4 @@
-"""``python -m talos_stacks.simulator.tools.kubernetes [MINOR ...]``: find or build control planes with kubeadm and print their folders."""
+"""Find or build the Kubernetes control plane and kubeadm for the given minor versions, and print their folders."""
 
 import sys
 from functools import partial
@@ -8,7 +8,7 @@ from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, programs
 
 
 def main(names: list[str]) -> int:
-    """Return 0 when the programs of every named minor version (all of them by default) are there."""
+    """Return 0 if all named minor versions are available. The default is all of them."""
     minors = {str(minor): minor for minor in MINORS}
     for name in names or list(minors):
         if name not in minors:

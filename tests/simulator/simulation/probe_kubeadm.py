@@ -1,6 +1,6 @@
-"""``owner.py FOLDER [ADDRESS ...]``: use a kubeadm cluster with what its owner has; run inside a lab.
+"""Probe the lab's kubeadm cluster with its admin kubeconfig. Arguments: FOLDER [ADDRESS ...].
 
-The first run leaves a Secret and a service account's token; every run prints what each API server says of them.
+The first run creates a Secret and a service account token. Every run prints how each API server sees them.
 """
 
 import asyncio
@@ -19,8 +19,8 @@ TOKEN = "/api/v1/namespaces/default/serviceaccounts/default/token"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 
-async def look(client: Client, token: str) -> dict[str, Any]:
-    """Return the Secret's value, whose token it is, the Nodes, how many bootstrap tokens, and the API servers."""
+async def probe(client: Client, token: str) -> dict[str, Any]:
+    """Return the Secret's value, the token's user, the Nodes, the number of bootstrap tokens and the API servers."""
     secret = await client.get(f"{SECRETS}/before")
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
     slices = await client.get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes")
@@ -29,25 +29,25 @@ async def look(client: Client, token: str) -> dict[str, Any]:
         "user": (await client.post(REVIEWS, review))["status"].get("user", {}).get("username"),
         "nodes": [node["metadata"]["name"] for node in (await client.get("/api/v1/nodes"))["items"]],
         "tokens": len((await client.get(KUBE_SYSTEM, fieldSelector="type=bootstrap.kubernetes.io/token"))["items"]),
-        "endpoints": sorted(address for each in slices["endpoints"] for address in each["addresses"]),
+        "endpoints": sorted(address for endpoint in slices["endpoints"] for address in endpoint["addresses"]),
     }
 
 
 async def main(folder: Path, addresses: list[str]) -> dict[str, Any]:
-    """Return what the endpoint says, or each of these addresses."""
+    """Probe the API server at each address, or the cluster endpoint if there are none."""
     kubeconfig = (folder / "admin.conf").read_text()
     endpoint = next(line.split()[-1] for line in kubeconfig.splitlines() if line.strip().startswith("server:"))
-    context, kept = Identity.of(kubeconfig).context(), folder / "service-account-token"
-    if not kept.exists():
+    context, token_file = Identity.of(kubeconfig).context(), folder / "service-account-token"
+    if not token_file.exists():
         async with Client(endpoint, context) as client:
             await client.post(SECRETS, {"metadata": {"name": "before"}, "stringData": {"key": "value"}})
-            answer = await client.post(TOKEN, {"spec": {"expirationSeconds": 3600}})
-            kept.write_text(answer["status"]["token"])
-    found = {}
+            response = await client.post(TOKEN, {"spec": {"expirationSeconds": 3600}})
+            token_file.write_text(response["status"]["token"])
+    results = {}
     for url in [f"https://{address}:6443" for address in addresses] or [endpoint]:
         async with Client(url, context) as client:
-            found[url] = await look(client, kept.read_text())
-    return found
+            results[url] = await probe(client, token_file.read_text())
+    return results
 
 
 sys.stdout.write(json.dumps(asyncio.run(main(Path(sys.argv[1]), sys.argv[2:]))))

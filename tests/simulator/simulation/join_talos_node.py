@@ -1,4 +1,4 @@
-"""``newcomer.py FOLDER ADDRESS NAME ENDPOINT``: configure a Talos control plane for a kubeadm cluster; run in a lab."""
+"""Join a Talos control plane node to the lab's kubeadm cluster. Arguments: FOLDER ADDRESS NAME ENDPOINT."""
 
 import asyncio
 import sys
@@ -6,28 +6,28 @@ from dataclasses import replace
 from pathlib import Path
 
 from grpclib.client import Channel
-from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 
 from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.machinery import GenerateArgs, KeyPair, generate_configuration, generate_secrets
 from talos_stacks.simulator.machine.api.dispatch import METHODS
 from tests.simulator.machine.lab import insecure
 
 APPLY = "/machine.MachineService/ApplyConfiguration"
 ISSUER = "https://kubernetes.default.svc.cluster.local"
-OVERLAP = f"""\
+COEXISTENCE_PATCH = f"""\
 cluster:
   secretboxEncryptionSecret: {{$patch: delete}}
   apiServer: {{extraArgs: {{service-account-issuer: {ISSUER}, api-audiences: {ISSUER}}}}}
 """
-"""So that the old API servers read what the new one writes, and take its tokens."""
+"""Lets the kubeadm API servers read what the Talos one writes, and accept its tokens."""
 
 
 def configuration(folder: Path, name: str, endpoint: str) -> str:
-    """Return the configuration of a control plane with kubeadm's authorities and token."""
+    """Return a control plane machine config with the kubeadm cluster's CAs and bootstrap token."""
 
     def pair(file: str) -> KeyPair:
-        return KeyPair(*((folder / "pki" / f"{file}.{end}").read_text() for end in ("crt", "key")))
+        return KeyPair(*((folder / "pki" / f"{file}.{suffix}").read_text() for suffix in ("crt", "key")))
 
     secrets = replace(
         generate_secrets("v1.13"),
@@ -38,12 +38,12 @@ def configuration(folder: Path, name: str, endpoint: str) -> str:
         k8s_service_account=KeyPair("", (folder / "pki/sa.key").read_text()),
     )
     hostname = f"apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: {name}\nauto: 'off'\n"
-    how = {"talos_version": "v1.13", "kubernetes_version": "1.35.4", "patches": [hostname, OVERLAP]}
-    return generate_configuration(GenerateArgs("old", endpoint, "controlplane", secrets, **how))  # type: ignore[arg-type]
+    options = {"talos_version": "v1.13", "kubernetes_version": "1.35.4", "patches": [hostname, COEXISTENCE_PATCH]}
+    return generate_configuration(GenerateArgs("old", endpoint, "controlplane", secrets, **options))  # type: ignore[arg-type]
 
 
 async def apply(address: str, text: str) -> None:
-    """Send it to a machine in maintenance mode."""
+    """Apply a machine config to a node in maintenance mode."""
     handler = METHODS[APPLY]
     channel = Channel(address, 50000, ssl=insecure(), status_details_codec=NoDetails())
     try:

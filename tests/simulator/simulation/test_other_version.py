@@ -1,0 +1,111 @@
+"""A lab that another version started is reported by every command, and ``down`` stops it."""
+
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.simulator import cli, namespace
+from talos_stacks.simulator.run import FORMAT, Run
+
+ERROR = (
+    "the lab for stack trial was started by another version of talos-stacks; stop it with"
+    " `make lab-down STACK=trial`, then start a new one with `make rehearse STACK=trial`\n"
+)
+OLD_SIMULATOR = """
+import sys
+if "isolated" in sys.argv:
+    from talos_stacks.simulator import namespace
+    namespace.seal({})
+print("ready", flush=True)
+sys.stdin.read()
+"""
+
+Spawn = Callable[..., "subprocess.Popen[bytes]"]
+
+
+@pytest.fixture
+def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Run:
+    """A lab folder whose run.json has no format, like those of the earliest releases."""
+    monkeypatch.setenv("LAB_HOME", str(tmp_path / "labs"))
+    run = Run("trial")
+    run.create()
+    run.save(stack="trial", sealed=False, outer="", ready=True)
+    return run
+
+
+@pytest.fixture
+def spawn(tmp_path: Path) -> Iterator[Spawn]:
+    """Start ``python ARGUMENTS`` in a folder with a ``lab.world`` module, and wait until it prints "ready"."""
+    (tmp_path / "lab").mkdir()
+    (tmp_path / "lab/__init__.py").touch()
+    (tmp_path / "lab/world.py").write_text(OLD_SIMULATOR)
+    with ExitStack() as cleanup:
+
+        def start(*arguments: str) -> "subprocess.Popen[bytes]":
+            process = subprocess.Popen(
+                [sys.executable, *arguments],
+                cwd=tmp_path,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                start_new_session=True,
+            )
+            cleanup.enter_context(process)  # closes its stdin, which makes it exit
+            assert process.stdout and process.stdout.readline() == b"ready\n"
+            return process
+
+        yield start
+
+
+@pytest.mark.parametrize("settings", [{}, {"format": FORMAT + 1}], ids=["no format", "newer format"])
+def test_every_command_names_lab_down_and_changes_nothing(
+    run: Run, spawn: Spawn, capsys: pytest.CaptureFixture[str], settings: dict[str, int]
+) -> None:
+    simulator = spawn("-m", "lab.world", "trial")
+    run.save(pid=simulator.pid, **settings)
+    before = run.settings()
+    for command in (
+        "up trial",
+        "start trial",
+        "restore trial etcd.db.age",
+        "run trial -- true",
+        "shell trial",
+        "status trial",
+        "fault trial cp-1 drop",
+        "power trial cp-1 off",
+        "join trial cp-1",
+    ):
+        assert (cli.main(command.split()), *capsys.readouterr()) == (1, "", ERROR), command
+    assert (cli.main(["status"]), *capsys.readouterr()) == (1, ERROR, "")
+    assert (simulator.poll(), run.settings()) == (None, before)
+
+
+@pytest.mark.parametrize("command", ["down", "down trial"])
+def test_down_stops_the_old_simulator_and_deletes_its_folder(run: Run, spawn: Spawn, command: str) -> None:
+    simulator = spawn("-m", "lab.world", "trial")
+    run.save(pid=simulator.pid)
+    assert cli.main(command.split()) == 0
+    assert simulator.wait(timeout=60) == -signal.SIGTERM
+    assert not run.folder.exists()
+
+
+@pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
+@pytest.mark.parametrize("kind", ["net", "mnt"])
+def test_down_stops_commands_inside_an_old_isolated_lab(run: Run, spawn: Spawn, kind: str) -> None:
+    simulator = spawn("-m", "lab.world", "trial", "isolated")
+    assert namespace.lab_of(simulator.pid) != namespace.lab_of("self")
+    shell = spawn("-m", "talos_stacks.simulator.namespace", str(simulator.pid), "sh", "-c", "echo ready; read line")
+    run.save(pid=simulator.pid, sealed=True, outer=namespace.lab_of("self", kind))
+    assert cli.main(["down"]) == 0
+    assert (simulator.wait(timeout=60), shell.wait(timeout=60)) == (-signal.SIGTERM, -signal.SIGTERM)
+
+
+def test_down_spares_a_process_that_reused_the_pid(run: Run, spawn: Spawn) -> None:
+    unrelated = spawn("lab/world.py")
+    run.save(pid=unrelated.pid)
+    assert cli.main(["down"]) == 0
+    assert (unrelated.poll(), run.folder.exists()) == (None, False)
