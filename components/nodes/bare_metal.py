@@ -15,7 +15,7 @@ WORDS = Words(
 )
 
 
-def disks(topology: Topology, node: NodeModel, get_outputs: Known) -> Iterable[Disk]:
+def disks(topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
     """Return no disks: the stack file does not set the size of a physical disk."""
     return ()
 

@@ -139,8 +139,8 @@ class PlatformModule(Protocol):
     def Node(self) -> Callable[[str, NodeArgs, pulumi.ResourceOptions], NodeComponent]:  # noqa: N802
         """The component that provisions one machine."""
 
-    def disks(self, topology: Topology, node: NodeModel, get_outputs: Known) -> Iterable[Disk]:
-        """Return the disks of a machine whose size the stack file sets."""
+    def disks(self, topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
+        """Return the disks of a machine whose size the stack file sets. ``known`` looks up deployed outputs."""
 
     def environment(self, topology: Topology) -> Mapping[str, str | None]:
         """Return the provider's environment variables, each with the value that the stack file implies, or None."""

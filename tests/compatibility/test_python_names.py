@@ -29,6 +29,7 @@ def problem_with(pin):
     if not parenthesis:
         return None
     function = target.__init__ if inspect.isclass(target) else target
+    function = getattr(function, "legacy_init", function)
     takes_self = inspect.isclass(target) or (member and inspect.isfunction(inspect.getattr_static(owner, member)))
     takes_self = takes_self or (
         member and inspect.isfunction(target) and "self" in inspect.signature(target).parameters

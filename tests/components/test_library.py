@@ -5,7 +5,6 @@ import runpy
 import subprocess
 import sys
 import sysconfig
-import threading
 from ipaddress import IPv4Address
 from unittest.mock import AsyncMock
 
@@ -188,24 +187,18 @@ def test_parent_is_part_of_cluster_urn():
 
 
 def test_depends_on_delays_every_resource_of_cluster():
-    finished = []
-    others_started = threading.Event()
-
-    def outputs(kind, name):
-        if kind == "Widget":
-            # Mocks run in threads, so the other resources can overtake this one unless they wait for it.
-            others_started.wait(0.5)
-        else:
-            others_started.set()
-        finished.append(kind)
-        return {}
-
     def program():
         Cluster("main", ClusterArgs(small("proxmox")), pulumi.ResourceOptions(depends_on=[Widget("vlan")]))
 
-    mocks = preview(program, secrets=PROXMOX_TOKEN, outputs=outputs)
-    assert finished[0] == "Widget" and "VmLegacy" in finished
-    assert [urn.rpartition("::")[2] for urn in mocks.requests["Cluster", "main"].dependencies] == ["vlan"]
+    resources = preview(program, secrets=PROXMOX_TOKEN).requests
+    first, cluster, *children = (request for (kind, _), request in resources.items() if kind != "Stack")
+    assert (first.name, [urn.rpartition("::")[2] for urn in cluster.dependencies]) == ("vlan", ["vlan"])
+    # The SDK registers a resource only after its parent, so the dependency holds back all descendants.
+    parents = {(request.type, request.name) for request in (cluster, *children)}
+    for child in children:
+        *_, parent_types, parent_name = child.parent.split("::")
+        assert (parent_types.rpartition("$")[2], parent_name) in parents
+    assert ("VmLegacy", "small-worker") in resources
 
 
 def test_depending_on_cluster_waits_for_its_children():

@@ -59,7 +59,7 @@ class Cloud:
     Platform = CloudPlatform
     Node = CloudMachine
 
-    def disks(self, topology: Topology, node: NodeModel, get_outputs: Known) -> Iterable[Disk]:
+    def disks(self, topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
         return ()
 
     def environment(self, topology: Topology) -> Mapping[str, str | None]:

@@ -8,8 +8,8 @@ from ..base import Disk, Known
 from .provider import server_of
 
 
-def disks(topology: Topology, node: Node, get_outputs: Known) -> Iterator[Disk]:
+def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
     """Yield the data volumes, which resize in place. Changing the boot volume replaces the server."""
     for name, volume in server_of(node).volumes.items():
-        current_size = get_outputs("Volume", f"{node.name}-{name}").get("size")
+        current_size = known("Volume", f"{node.name}-{name}").get("size")
         yield Disk((*topology.place_of(node), "volumes", name, "size"), volume.size, current_size)

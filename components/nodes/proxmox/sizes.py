@@ -8,9 +8,9 @@ from ..base import Disk, Known
 from .provider import vm_of
 
 
-def disks(topology: Topology, node: Node, get_outputs: Known) -> Iterator[Disk]:
+def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
     """Yield the system disk and the data disks."""
-    vm, outputs = vm_of(node), get_outputs("VmLegacy", node.name)
+    vm, outputs = vm_of(node), known("VmLegacy", node.name)
     if (outputs.get("vmId"), outputs.get("bios")) != (vm.vm_id, vm.bios):  # the VM is new or will be replaced
         return
     sizes = {disk["interface"]: disk["size"] for disk in outputs["disks"]}

@@ -9,15 +9,15 @@ from ..base import Disk, Known
 from .provider import instance_of, settings_of
 
 
-def disks(topology: Topology, node: Node, get_outputs: Known) -> Iterator[Disk]:
+def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
     """Yield the block storage volumes. Resizing a local volume replaces the Instance."""
     instance, location = instance_of(node), topology.place_of(node)
     root = settings_of(topology).root_volume_of(node)
-    deployed_root = get_outputs("Server", node.name).get("rootVolume") or {}
+    deployed_root = known("Server", node.name).get("rootVolume") or {}
     if root.type == deployed_root.get("volumeType") == "sbs_volume":
         base: Path = location if instance.root_volume else ("platform",)
         yield Disk((*base, "rootVolume", "size"), root.size, deployed_root.get("sizeInGb"))
     ephemeral_volume = {"ephemeral": instance.ephemeral} if instance.ephemeral else {}
     for name, volume in {**ephemeral_volume, **instance.volumes}.items():
         size_location = (*location, *(("volumes", name) if name in instance.volumes else (name,)), "size")
-        yield Disk(size_location, volume.size, get_outputs("Volume", f"{node.name}-{name}").get("sizeInGb"))
+        yield Disk(size_location, volume.size, known("Volume", f"{node.name}-{name}").get("sizeInGb"))
