@@ -328,6 +328,7 @@ elsewhere:
   waivers.*.check: an unused waiver is rejected, and a waiver is not a machine setting
   waivers.*.node: as above
   waivers.*.reason: as above
+  waivers.*.rule: a deprecated name of waivers.*.check
 
 # Keys whose change affects no resource or machine config, and needs no message.
 silent:
