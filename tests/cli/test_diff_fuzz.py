@@ -21,10 +21,12 @@ PLACES = [
     'machine: {{registries: {{mirrors: {{docker.io: {{endpoints: ["https://m.example/{}"]}}}}}}}}\n',
     'machine: {{registries: {{config: {{a.example: {{auth: {{username: "{}", password: "{}"}}}}}}}}}}\n',
     'machine: {{udev: {{rules: ["X=={}", "Y"]}}}}\n',
-    'machine: {{pods: [{{apiVersion: v1, kind: Pod, metadata: {{name: "{}"}}}}]}}\n',
+    'machine: {{pods: [{{apiVersion: v1, kind: Pod, metadata: {{name: "{}"}},'
+    " spec: {{containers: [{{name: a, image: 'a:1'}}]}}}}]}}\n",
     'machine: {{kernel: {{modules: [{{name: a, parameters: ["{}"]}}]}}}}\n',
     'machine: {{network: {{extraHostEntries: [{{ip: 10.0.0.1, aliases: ["{}.example"]}}]}}}}\n',
-    'cluster: {{inlineManifests: [{{name: a, contents: "x: {}"}}]}}\n',
+    'cluster: {{inlineManifests: [{{name: a, contents: '
+    '"{{apiVersion: v1, kind: Namespace, metadata: {{name: {}}}}}"}}]}}\n',
     'cluster: {{extraManifests: ["https://a.example/{}", "https://b.example"]}}\n',
     'cluster: {{apiServer: {{env: {{X: "{}"}}, extraArgs: {{b: "{}"}}}}}}\n',
     'apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: a\nenvironment: ["A={}"]\n',
