@@ -5,7 +5,7 @@ from http import HTTPStatus
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.simulator.external_network import ExternalNetwork
-from talos_stacks.simulator.fake_providers.cloud import users
+from talos_stacks.simulator.fake_providers.cloud import dependents
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.gateways import Gateways
 from talos_stacks.simulator.journal import Journal
@@ -77,7 +77,7 @@ class Api:
     def _delete(self, resource_id: str) -> Answer:
         """Delete a resource, unless another one depends on it."""
         with self._store.change() as state:
-            if users(state["things"], resource_id):
+            if dependents(state["things"], resource_id):
                 return Answer.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
             return Answer(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
 

@@ -1,5 +1,5 @@
-"""Resource-provider plugins that stand in for the real ones where those cannot be installed.
+"""Fake Pulumi provider plugins, which replace the real ones in a lab.
 
-They are stricter than the real plugins: what the installed SDK does not declare is refused. What they do not imitate
-they refuse with a sentence that says so; nothing is answered from thin air.
+They are stricter than the real plugins, and reject any property that the installed SDK does not declare. A feature
+that is not simulated fails with an error that says so; it never gets an invented response.
 """

@@ -1,4 +1,4 @@
-"""The plugin process of a package: ``python -m talos_stacks.simulator.fake_providers PACKAGE ENGINE``."""
+"""Run a fake provider plugin: ``python -m talos_stacks.simulator.fake_providers PACKAGE ENGINE_ADDRESS``."""
 
 import gc
 import sys
@@ -7,7 +7,7 @@ from types import ModuleType
 
 gc.freeze()
 gc.set_threshold(1_000_000)
-# The SDK imports them with all the rest, and a plugin uses neither: a tenth of its start, with the line above.
+# The SDK imports these, but a plugin uses neither. Skipping them and the garbage collection saves 10% of the start-up.
 for unused in ("pulumi.automation", "pulumi.dynamic"):
     sys.modules[unused] = ModuleType(unused)
 

@@ -1,4 +1,4 @@
-"""One call of the engine, and how it ends when it fails."""
+"""Cancellation and error handling for gRPC calls from Pulumi."""
 
 import asyncio
 import traceback
@@ -12,31 +12,32 @@ Context = grpc.aio.ServicerContext[Any, Any]
 
 
 class Call:
-    """One call under way: it can be cancelled, and its exception becomes the status that the engine shows."""
+    """The context manager for one call. It makes the call cancellable, and turns an exception into a gRPC status."""
 
     def __init__(self, context: Context, running: set[asyncio.Task[Any]]) -> None:
-        """Enter into ``running`` while it lasts; ``context`` takes the failure."""
+        """The call's task is in ``running`` for as long as the call lasts."""
         self._context = context
         self._running = running
         self._task = asyncio.current_task()
 
     async def __aenter__(self) -> None:
-        """Note the call as under way."""
         if self._task is not None:
             self._running.add(self._task)
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
-        """End it; an error that nobody foresaw is named by kind and place."""
+        """Report an unexpected exception by type and location only, since its text could contain a secret."""
         if self._task is not None:
             self._running.discard(self._task)
         if isinstance(error, asyncio.CancelledError):
-            await self._abort(grpc.StatusCode.CANCELLED, "the run was interrupted")
+            await self._abort(grpc.StatusCode.CANCELLED, "the update was interrupted")
         if isinstance(error, ProviderError):
             await self._abort(grpc.StatusCode.UNKNOWN, str(error))
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
             frame = traceback.extract_tb(error.__traceback__)[-1]
-            place = f"{frame.filename.rsplit('/', 1)[-1]}:{frame.lineno}"
-            await self._abort(grpc.StatusCode.INTERNAL, f"the stand-in failed: {type(error).__name__} at {place}")
+            location = f"{frame.filename.rsplit('/', 1)[-1]}:{frame.lineno}"
+            await self._abort(
+                grpc.StatusCode.INTERNAL, f"the fake provider failed: {type(error).__name__} at {location}"
+            )
 
     async def _abort(self, code: grpc.StatusCode, message: str) -> NoReturn:
         await self._context.abort(code, message)

@@ -1,4 +1,4 @@
-"""What pretended clouds have in common: what is there, what of it something else needs, and how much there can be."""
+"""The base of the fake clouds: an inventory of resources, their dependencies and quotas."""
 
 import contextlib
 import os
@@ -10,69 +10,77 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import Machines
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.fake_providers.schema import ResourceSchema
+from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import Properties
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 
 Things = dict[str, dict[str, Any]]
-"""What is there by id: ``kind`` and ``name`` of each, the ids that it ``uses``, and facts of its kind."""
+"""Resources by id. Each has a ``kind``, a ``name``, the ids that it ``uses``, and attributes specific to its kind."""
 
 
 class Cloud:
-    """One configured provider and what it reaches."""
+    """A fake cloud, as one configured provider sees it."""
 
     name: str
-    """What the file is called in which the lab keeps it."""
+    """The name of its inventory file in the lab's folder."""
     limits: str
-    """The variable that makes the cloud small, such as ``hosts=2,server=10``: by kind how many there can be."""
+    """The environment variable with its quotas by kind, such as ``hosts=2,server=10``."""
 
     def __init__(
         self,
         machines: Machines,
         store: Store | None = None,
-        named: Callable[[], Mapping[str, Mapping[str, Any]]] = dict,
+        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = dict,
     ) -> None:
-        """Keep what is made in ``store``, else in the lab's own; ``named`` is what was there before."""
+        """``store`` defaults to the lab's inventory file. ``preexisting`` returns resources that no stack creates."""
         self.machines = machines
         self._store = store or Store(self.name, ("things",))
-        self._named = named
+        self._preexisting = preexisting
 
-    def places(self, schema: ResourceSchema) -> Properties:
-        """Return where a resource is made that does not say it."""
+    def check_configuration(self, config: Properties) -> list[Failure]:
+        """Return the errors in a provider configuration."""
         raise NotImplementedError
 
-    def authorize(self, place: Properties) -> None:
-        """Raise what the cloud answers to a provider without a configuration, and in a place that it has not."""
+    def configure(self, config: Properties) -> None:
+        """Apply a valid provider configuration."""
         raise NotImplementedError
 
-    def identity(self, planned: Properties) -> str:
-        """Return the id of something new."""
+    def default_location(self, schema: ResourceSchema) -> Properties:
+        """Return the location properties, such as the region, for a resource that does not set them."""
+        raise NotImplementedError
+
+    def authorize(self, location: Properties) -> None:
+        """Raise the cloud's error if the provider is not configured, or has no access to this location."""
+        raise NotImplementedError
+
+    def generate_id(self, planned: Properties) -> str:
+        """Return an id for a new resource."""
         return str(uuid.uuid4())
 
     @contextlib.contextmanager
     def change(self) -> Iterator[Things]:
-        """Give what is there to change; nothing is kept when the block fails."""
+        """Yield the inventory for modification. The changes are discarded if the block raises."""
         with self._store.change() as state:
-            for identity, thing in self._named().items():
-                state["things"].setdefault(identity, {"uses": [], **thing})
+            for resource_id, entry in self._preexisting().items():
+                state["things"].setdefault(resource_id, {"uses": [], **entry})
             yield state["things"]
 
-    def holds(self, identity: str) -> bool:
-        """Tell whether something is there."""
-        return identity in self._store.read()["things"]
+    def exists(self, resource_id: str) -> bool:
+        """Return whether a resource exists."""
+        return resource_id in self._store.read()["things"]
 
     def limit(self, kind: str) -> int | None:
-        """Return how many of a kind there can be; None for as many as are asked for."""
-        said = os.environ.get(self.limits) or ""
-        if said and not re.fullmatch(r"[a-z ]+=[0-9]+(,[a-z ]+=[0-9]+)*", said):
-            raise ProviderError(f"{self.limits} is {said!r}; write it as hosts=2,server=10, or leave it out")
-        given = dict(each.split("=") for each in said.split(",") if each)
-        return int(given[kind]) if kind in given else None
+        """Return the quota for a kind, or None if it is unlimited."""
+        text = os.environ.get(self.limits) or ""
+        if text and not re.fullmatch(r"[a-z ]+=[0-9]+(,[a-z ]+=[0-9]+)*", text):
+            raise ProviderError(f"{self.limits} is {text!r}; use the form hosts=2,server=10, or unset it")
+        quotas = dict(pair.split("=") for pair in text.split(",") if pair)
+        return int(quotas[kind]) if kind in quotas else None
 
 
-def named(of: Callable[[StackFile], Things]) -> Things:
-    """Return by id what ``of`` finds in the stack files, which is there before anything runs; nothing outside a lab."""
+def preexisting(extract: Callable[[StackFile], Things]) -> Things:
+    """Return the preexisting resources that ``extract`` finds in the lab's stack files, or {} outside a lab."""
     home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
     if not home or not stack:
         return {}
@@ -80,9 +88,9 @@ def named(of: Callable[[StackFile], Things]) -> Things:
         layers = read(stack, Path(home) / stack / "project").layers
     except StackError:
         return {}
-    return {identity: thing for each in layers for identity, thing in of(each).items()}
+    return {resource_id: entry for layer in layers for resource_id, entry in extract(layer).items()}
 
 
-def users(things: Things, identity: str, kind: str | None = None) -> list[dict[str, Any]]:
-    """Return what needs a thing, all of it or one kind."""
-    return [each for each in things.values() if identity in each["uses"] and kind in (None, each["kind"])]
+def dependents(inventory: Things, resource_id: str, kind: str | None = None) -> list[dict[str, Any]]:
+    """Return the resources that depend on a resource, optionally only those of one kind."""
+    return [entry for entry in inventory.values() if resource_id in entry["uses"] and kind in (None, entry["kind"])]

@@ -1,113 +1,121 @@
-"""What all resources of the cloud have in common: they name others, which must be there and stay as long."""
+"""The base class of cloud resources. A referenced resource must exist, and cannot be deleted while it is in use."""
 
 from collections.abc import Iterator
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Cloud, Things, users
+from talos_stacks.simulator.fake_providers.cloud import Cloud, Things, dependents
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value
 
 
-class Thing(Resource):
-    """One kind of resource."""
+class CloudResource(Resource):
+    """A resource type that is stored in the cloud's inventory."""
 
     kind: str
-    """What it is called in messages and limits."""
-    needs: tuple[tuple[str, str], ...] = ()
-    """Properties that name another thing, by their path (``*`` is any item), with the kind of that thing."""
-    lets_go: frozenset[str] = frozenset()
-    """Those of them that may be deleted before."""
-    told: tuple[str, ...] = ()
-    """Inputs that the cloud tells of one that is imported, beside its name. A provider cannot know the others."""
+    """The name in messages and quotas."""
+    references: tuple[tuple[str, str], ...] = ()
+    """The path of each property that has another resource's id, with that resource's kind. ``*`` is any list item."""
+    weak_references: frozenset[str] = frozenset()
+    """The paths in ``references`` whose target may be deleted first."""
+    importable: tuple[str, ...] = ()
+    """The inputs that an import can read from the cloud, besides the name."""
     computed: tuple[str, ...] = ()
-    """Outputs that are known afterwards."""
+    """The outputs that are known only after creation."""
 
     def __init__(self, cloud: Cloud) -> None:
-        """Stand in for the SDK's resource."""
         self._cloud = cloud
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """What is not said is the place, and what the cloud chooses."""
+        """Fill in the default location and the computed outputs."""
         kept = {name: (state or {}).get(name, UNKNOWN) for name in self.computed}
-        return {**self._cloud.places(self.schema), **kept, **inputs}
+        return {**self._cloud.default_location(self.schema), **kept, **inputs}
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Return the facts that are remembered of it; raise ``ProviderError`` for what the cloud refuses."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Validate a create or update as the cloud does, and return the attributes to store. Raises ProviderError."""
         return {}
 
-    def outputs(self, identity: str, planned: Properties) -> Properties:
-        """Return what the cloud chose."""
+    def outputs(self, resource_id: str, planned: Properties) -> Properties:
+        """Return the values that the cloud assigned."""
         return {}
 
-    def identify(self, planned: Properties) -> str:
-        """Return the id of a new one."""
-        return self._cloud.identity(planned)
+    def new_id(self, planned: Properties) -> str:
+        """Return the id for a new resource."""
+        return self._cloud.generate_id(planned)
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Make it, within the quota."""
+        """Create the resource if the quota allows it."""
         self._cloud.authorize(planned)
-        identity = self.identify(planned)
-        with self._cloud.change() as things:
-            count, most = sum(each["kind"] == self.kind for each in things.values()), self._cloud.limit(self.kind)
-            if most is not None and count >= most:
-                raise ProviderError(f"quota exceeded for {self.kind}: requested 1, but already used {count} of {most}")
-            self._keep(identity, planned, things)
-        return identity, {**planned, **self.outputs(identity, planned)}
+        resource_id = self.new_id(planned)
+        with self._cloud.change() as inventory:
+            count, quota = sum(item["kind"] == self.kind for item in inventory.values()), self._cloud.limit(self.kind)
+            if quota is not None and count >= quota:
+                raise ProviderError(f"quota exceeded for {self.kind}: requested 1, but already used {count} of {quota}")
+            self._store(resource_id, planned, inventory)
+        return resource_id, {**planned, **self.outputs(resource_id, planned)}
 
-    async def read(self, identity: str, state: Properties) -> Properties | None:
-        """Tell whether it is still there."""
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the state if the resource still exists."""
         self._cloud.authorize(state)
-        return state if self._cloud.holds(identity) else None
+        return state if self._cloud.exists(resource_id) else None
 
-    async def adopt(self, identity: str) -> tuple[str, Properties]:
-        """Tell what was there before of itself."""
-        place = self._cloud.places(self.schema)
-        self._cloud.authorize(place)
-        with self._cloud.change() as things:
-            found = things.get(identity, {})
-        if found.get("kind") != self.kind:
-            raise ProviderError(f"{self.kind} {identity} could not be found")
-        seen = {"name": found["name"], **found.get("state", {})}
-        seen |= self.outputs(identity, {**dict.fromkeys(self.computed, UNKNOWN), **seen}) if self.told else {}
-        return identity, {**place, **{name: value for name, value in seen.items() if name in self.schema.outputs}}
+    async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
+        """Return the properties that the cloud reports for an existing resource."""
+        location = self._cloud.default_location(self.schema)
+        self._cloud.authorize(location)
+        with self._cloud.change() as inventory:
+            entry = inventory.get(resource_id, {})
+        if entry.get("kind") != self.kind:
+            raise ProviderError(f"{self.kind} {resource_id} could not be found")
+        properties = {"name": entry["name"], **entry.get("state", {})}
+        properties |= (
+            self.outputs(resource_id, {**dict.fromkeys(self.computed, UNKNOWN), **properties})
+            if self.importable
+            else {}
+        )
+        return resource_id, {
+            **location,
+            **{name: value for name, value in properties.items() if name in self.schema.outputs},
+        }
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Change it."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Update the resource."""
         self._cloud.authorize(planned)
-        with self._cloud.change() as things:
-            if identity not in things:
-                raise ProviderError(f"{self.kind} {identity} could not be found")
-            self._keep(identity, planned, things)
+        with self._cloud.change() as inventory:
+            if resource_id not in inventory:
+                raise ProviderError(f"{self.kind} {resource_id} could not be found")
+            self._store(resource_id, planned, inventory)
         return planned
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Take it away; what something else needs is refused."""
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Delete the resource, unless another one depends on it."""
         self._cloud.authorize(state)
-        with self._cloud.change() as things:
-            if needing := users(things, identity):
-                names = ", ".join(f"{each['kind']} {each['name']}" for each in needing)
-                raise ProviderError(f"{self.kind} {state.get('name', identity)} is in use by {names}")
-            things.pop(identity, None)
+        with self._cloud.change() as inventory:
+            if blockers := dependents(inventory, resource_id):
+                names = ", ".join(f"{item['kind']} {item['name']}" for item in blockers)
+                raise ProviderError(f"{self.kind} {state.get('name', resource_id)} is in use by {names}")
+            inventory.pop(resource_id, None)
 
-    def _keep(self, identity: str, planned: Properties, things: Things) -> None:
+    def _store(self, resource_id: str, planned: Properties, inventory: Things) -> None:
         uses = []
-        for path, kind in self.needs:
-            for other in _at(planned, path.split(".")):
-                if things.get(other, {}).get("kind") != kind:
-                    raise ProviderError(f"{path}: {kind} {other} could not be found")
-                uses += [] if path in self.lets_go else [other]
-        facts = self.settle(identity, planned, things)
-        known = {"kind": self.kind, "name": planned.get("name", identity), "uses": uses}
-        if self.told:
-            known["state"] = {name: planned[name] for name in self.told if planned.get(name) not in (None, UNKNOWN)}
-        things[identity] = {**known, **facts}
+        for path, kind in self.references:
+            for target in _values_at(planned, path.split(".")):
+                if inventory.get(target, {}).get("kind") != kind:
+                    raise ProviderError(f"{path}: {kind} {target} could not be found")
+                uses += [] if path in self.weak_references else [target]
+        attributes = self.admit(resource_id, planned, inventory)
+        common = {"kind": self.kind, "name": planned.get("name", resource_id), "uses": uses}
+        if self.importable:
+            common["state"] = {
+                name: planned[name] for name in self.importable if planned.get(name) not in (None, UNKNOWN)
+            }
+        inventory[resource_id] = {**common, **attributes}
 
 
-def _at(value: Value, path: list[str]) -> Iterator[str]:
+def _values_at(value: Value, path: list[str]) -> Iterator[str]:
     if not path:
         yield from [] if value is None else [value]
     elif path[0] == "*":
         for item in value or ():
-            yield from _at(item, path[1:])
+            yield from _values_at(item, path[1:])
     elif isinstance(value, dict):
-        yield from _at(value.get(path[0]), path[1:])
+        yield from _values_at(value.get(path[0]), path[1:])

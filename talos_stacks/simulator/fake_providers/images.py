@@ -1,4 +1,4 @@
-"""Images of an Image Factory: what their address tells, what the factory tells of their schematic, how they begin."""
+"""Inspect Image Factory images: their URL, their schematic and their first bytes."""
 
 import re
 import ssl
@@ -12,7 +12,7 @@ import yaml
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 
 _TIMEOUT = 10.0  # seconds
-_LARGEST = 1 << 20  # bytes of a schematic
+_MAX_SCHEMATIC_SIZE = 1 << 20  # bytes
 _IMAGE = re.compile(
     r"/image/(?P<schematic>[0-9a-f]{64})/(?P<version>v[^/]+)/(?P<platform>[A-Za-z0-9-]+?)-(?P<arch>amd64|arm64)"
     r"(?P<secureboot>-secureboot)?\.(?P<format>[a-z0-9.]+)"
@@ -22,48 +22,48 @@ _FIRST_BYTES = 40 << 10  # enough for the volume descriptor of an ISO image, 32 
 
 
 def fetch(url: str, *, verify: bool = True, timeout: float = _TIMEOUT) -> tuple[bytes, int]:
-    """Return the first bytes of an image and its size; raises ``ProviderError`` where there is none."""
+    """Return an image's first bytes and its size. Raises ProviderError if the download fails."""
     context = ssl.create_default_context()
     if not verify:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     request = urllib.request.Request(url, headers={"Range": f"bytes=0-{_FIRST_BYTES - 1}"})  # noqa: S310
     try:
-        with urllib.request.urlopen(request, context=context, timeout=timeout) as answer:  # noqa: S310
-            head = answer.read(_FIRST_BYTES)
-            total = (answer.headers.get("Content-Range") or "").rpartition("/")[2]
-            return head, int(total or answer.headers.get("Content-Length") or len(head))
+        with urllib.request.urlopen(request, context=context, timeout=timeout) as response:  # noqa: S310
+            head = response.read(_FIRST_BYTES)
+            total = (response.headers.get("Content-Range") or "").rpartition("/")[2]
+            return head, int(total or response.headers.get("Content-Length") or len(head))
     except (urllib.error.URLError, OSError, ValueError) as error:
         reason = getattr(error, "reason", error)
         raise ProviderError(f"could not download {url}: {reason}") from error
 
 
 def archive(head: bytes) -> str | None:
-    """Return how a file is packed, by its first bytes; ``None`` where it is not."""
+    """Return a file's compression format from its first bytes, or None if it is not compressed."""
     return next((name for name, magic in _ARCHIVES.items() if head.startswith(magic)), None)
 
 
-def looks_like(form: str, head: bytes) -> bool:
-    """Tell whether a file begins as one of a format does; of a format that is not known, every file does."""
-    looks = {"qcow2": head.startswith(b"QFI\xfb"), "raw": head[510:512] == b"\x55\xaa"}
-    looks["iso"] = head[32769:32774] == b"CD001"
-    return looks.get(form, True)
+def looks_like(image_format: str, head: bytes) -> bool:
+    """Return whether a file starts with the signature of a format. An unknown format always matches."""
+    signatures = {"qcow2": head.startswith(b"QFI\xfb"), "raw": head[510:512] == b"\x55\xaa"}
+    signatures["iso"] = head[32769:32774] == b"CD001"
+    return signatures.get(image_format, True)
 
 
 def facts(url: str) -> dict[str, Any]:
-    """Return schematic, version, platform and, where the factory tells, the extensions; another file has none."""
+    """Return an image's URL and, for an Image Factory URL, its schematic, version, platform and extensions."""
     parts = urlsplit(url)
-    found = _IMAGE.fullmatch(parts.path)
-    if not found:
+    match = _IMAGE.fullmatch(parts.path)
+    if not match:
         return {"url": url}
-    known = {name: found[name] for name in ("schematic", "version", "platform")}
-    return {"url": url, **known, "extensions": _extensions(f"{parts.scheme}://{parts.netloc}", found["schematic"])}
+    fields = {name: match[name] for name in ("schematic", "version", "platform")}
+    return {"url": url, **fields, "extensions": _extensions(f"{parts.scheme}://{parts.netloc}", match["schematic"])}
 
 
 def _extensions(factory: str, schematic: str) -> list[str] | None:
-    """Return the official extensions of a schematic; ``None`` when the factory does not tell."""
+    """Return a schematic's official extensions, or None if the factory does not provide them."""
     try:
-        with urllib.request.urlopen(f"{factory}/schematics/{schematic}", timeout=_TIMEOUT) as answer:  # noqa: S310
-            document = yaml.load(answer.read(_LARGEST), Loader=yaml.CSafeLoader)
+        with urllib.request.urlopen(f"{factory}/schematics/{schematic}", timeout=_TIMEOUT) as response:  # noqa: S310
+            document = yaml.load(response.read(_MAX_SCHEMATIC_SIZE), Loader=yaml.CSafeLoader)
     except (urllib.error.URLError, OSError, ValueError, yaml.YAMLError):
         return None
     listed = get(document, "customization", "systemExtensions", "officialExtensions", default=[])

@@ -1,4 +1,4 @@
-"""The border to the lab's world: servers and virtual machines that run are simulated machines."""
+"""How the fake providers create and control the simulated machines behind their servers and VMs."""
 
 import asyncio
 from collections.abc import Mapping
@@ -9,36 +9,36 @@ from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 
 class Machines(Protocol):
-    """What is asked of the world; machines go by their UUID."""
+    """The operations on simulated machines, which are identified by UUID."""
 
     async def create(self, hardware: Mapping[str, Any]) -> None:
-        """Make a machine and begin to boot it."""
+        """Create a machine and start booting it."""
 
     async def delete(self, uuid: str) -> None:
-        """Destroy a machine; one that is gone is no error."""
+        """Delete a machine if it exists."""
 
     async def power(self, uuid: str, state: str) -> None:
-        """Turn a machine ``on`` or ``off``, or ``cycle`` it."""
+        """Power a machine ``on`` or ``off``, or ``cycle`` it."""
 
 
-class World:
-    """The world of the running lab, through its socket."""
+class SimulatorClient:
+    """Controls the machines of the running lab through its control socket."""
 
     async def create(self, hardware: Mapping[str, Any]) -> None:
-        """Make a machine."""
-        await _ask(control.create_machine, dict(hardware))
+        """Create a machine and start booting it."""
+        await _send(control.create_machine, dict(hardware))
 
     async def delete(self, uuid: str) -> None:
-        """Destroy a machine."""
-        await _ask(control.delete_machine, uuid)
+        """Delete a machine if it exists."""
+        await _send(control.delete_machine, uuid)
 
     async def power(self, uuid: str, state: str) -> None:
-        """Switch a machine."""
-        await _ask(control.power, uuid, state)
+        """Power a machine ``on`` or ``off``, or ``cycle`` it."""
+        await _send(control.power, uuid, state)
 
 
-async def _ask(question: Any, *arguments: Any) -> None:
+async def _send(request: Any, *arguments: Any) -> None:
     try:
-        await asyncio.to_thread(question, *arguments)
+        await asyncio.to_thread(request, *arguments)
     except control.ControlError as error:
-        raise ProviderError(f"the lab refused: {error}") from error
+        raise ProviderError(f"the simulator request failed: {error}") from error

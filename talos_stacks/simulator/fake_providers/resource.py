@@ -1,7 +1,7 @@
-"""What a stand-in for one resource has to say: the base classes and the errors.
+"""The base classes of fake providers and their resources.
 
-The shape follows how the real, bridged providers work: everything is decided by a *plan*, the state that the resource
-would have, with ``UNKNOWN`` for what is known afterwards. Preview, difference, creation and update all use it.
+As in the real providers, which are bridged from Terraform, everything follows from a plan: the state that the resource
+would have, with ``UNKNOWN`` for computed values. Preview, diff, create and update all use it.
 """
 
 import contextvars
@@ -13,7 +13,7 @@ from talos_stacks.simulator.fake_providers.values import Properties, Value
 
 
 class ProviderError(Exception):
-    """The call fails with this sentence; it holds no secret."""
+    """A provider call failed. The message is shown to the user and must not contain a secret."""
 
 
 Warn = Callable[[str], Awaitable[None]]
@@ -21,30 +21,30 @@ _warn: contextvars.ContextVar[Warn | None] = contextvars.ContextVar("warn", defa
 
 
 def warn_with(warn: Warn) -> None:
-    """Set where the warnings of the call that is running now go."""
+    """Set the destination of warnings for the current call."""
     _warn.set(warn)
 
 
 async def warn(message: str) -> None:
-    """Give the user a warning about the resource that is being worked on; outside a call it is dropped."""
+    """Warn the user about the current resource. Outside a call, the warning is dropped."""
     sink = _warn.get()
     if sink is not None:
         await sink(message)
 
 
 class Resource:
-    """One kind of resource. Subclasses plan, and do; the base answers what most of them answer alike."""
+    """A resource type. Subclasses implement at least ``plan``, ``create`` and ``update``."""
 
     schema: ResourceSchema
-    #: Changes of these properties need another resource, not an update.
+    #: The properties whose change replaces the resource.
     replaced_by: frozenset[str] = frozenset()
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Return what is wrong with inputs that fit the schema; raise ``ProviderError`` where the real one fails."""
+        """Validate inputs that match the schema. Raise ProviderError where the real provider fails the whole call."""
         return []
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Return the state that ``inputs`` lead to from ``state`` (``None``: from nothing)."""
+        """Return the state after applying ``inputs``. ``state`` is None for a new resource."""
         raise NotImplementedError
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
@@ -52,48 +52,48 @@ class Resource:
         return [name for name in changed if name in self.replaced_by]
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Make it; return its id and state."""
+        """Create the resource, and return its id and state."""
         raise NotImplementedError
 
-    async def read(self, identity: str, state: Properties) -> Properties | None:
-        """Return the state as it is now; ``None`` when the thing is gone. The base does not look."""
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the current state, or None if the resource is gone. The default returns the state unchanged."""
         return state
 
-    async def adopt(self, identity: str) -> tuple[str, Properties]:
-        """Import what exists under ``identity``."""
+    async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
+        """Import an existing resource, and return its id and state."""
         raise ProviderError(f"{self.schema.token} does not support import")
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Change it; return the new state."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Update the resource, and return its new state."""
         raise NotImplementedError
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Take it away; many real ones do nothing here."""
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Delete the resource. The default does nothing, like many real resources."""
 
 
 class Provider:
-    """A package: its configuration and resources. Nothing here asks a provider for more."""
+    """A provider package: its configuration and resource types. Functions are not simulated."""
 
     name: str
     version: str
     configuration: Mapping[str, Property]
     resources: Mapping[str, Resource]
 
-    def check_configuration(self, given: Properties) -> list[Failure]:
-        """Return what is wrong with a configuration that fits the schema."""
+    def check_configuration(self, config: Properties) -> list[Failure]:
+        """Validate a configuration that matches the schema."""
         return []
 
-    async def configure(self, given: Properties) -> None:
-        """Take the configuration; raise ``ProviderError`` when nothing can be done with it."""
+    async def configure(self, config: Properties) -> None:
+        """Apply the configuration. Raises ProviderError if it is unusable."""
 
 
-def by_token(*parts: Any) -> dict[str, Any]:
+def by_token(*resources: Any) -> dict[str, Any]:
     """Index resources by the token of their schema."""
-    return {part.schema.token: part for part in parts}
+    return {resource.schema.token: resource for resource in resources}
 
 
 def get(value: Value, *path: str | int, default: Value = None) -> Value:
-    """Walk into objects and lists; ``default`` where a step is missing or null."""
+    """Return the value at a path in nested objects and lists, or ``default`` if it is missing or null."""
     for step in path:
         if isinstance(value, dict) and isinstance(step, str):
             value = value.get(step)

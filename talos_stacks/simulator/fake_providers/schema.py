@@ -1,7 +1,7 @@
-"""What the properties of a resource are: names, types, required and secret flags, and checks of values.
+"""Resource schemas, and the validation of properties against them.
 
-A :class:`PackageSchema` is read from an installed SDK by :mod:`lab.standin.sdk`. The checks refuse what the SDK does
-not declare: an unknown property, a value of another type, a required property left out.
+The ``sdk`` module reads the schemas from an installed SDK. Validation rejects unknown properties, wrong types and
+missing required properties.
 """
 
 from collections.abc import Iterator, Mapping
@@ -26,7 +26,7 @@ class ListOf:
 
 @dataclass(frozen=True)
 class MapOf:
-    """An object with free keys and values of one type."""
+    """An object with arbitrary keys and values of one type."""
 
     item: "Type"
 
@@ -63,24 +63,24 @@ class ResourceSchema:
 
 @dataclass(frozen=True)
 class Failure:
-    """What is wrong with one property; ``reason`` holds no value that could be secret."""
+    """A validation error for one property. ``reason`` never contains a value that could be secret."""
 
     property: str
     reason: str
 
 
-def check_properties(properties: Mapping[str, Property], given: Mapping[str, Value], path: str = "") -> list[Failure]:
-    """Return everything that is wrong with ``given``: unknown names, missing required ones, wrong types."""
-    return list(_check_object(properties, given, path))
+def check_properties(properties: Mapping[str, Property], values: Mapping[str, Value], path: str = "") -> list[Failure]:
+    """Return all errors in ``values``: unknown properties, missing required ones and wrong types."""
+    return list(_check_object(properties, values, path))
 
 
-def _check_object(properties: Mapping[str, Property], given: Mapping[str, Value], path: str) -> Iterator[Failure]:
-    for name in given:
+def _check_object(properties: Mapping[str, Property], values: Mapping[str, Value], path: str) -> Iterator[Failure]:
+    for name in values:
         if name not in properties:
             known = ", ".join(sorted(properties)) or "none"
-            yield Failure(_join(path, name), f"unknown property {_join(path, name)}; known here: {known}")
+            yield Failure(_join(path, name), f"unknown property {_join(path, name)}; valid properties: {known}")
     for name, declared in properties.items():
-        value = given.get(name)
+        value = values.get(name)
         if value is not None:
             yield from _check_value(declared.type, value, _join(path, name))
         elif declared.required:
@@ -91,16 +91,16 @@ def _check_value(declared: Type, value: Value, path: str) -> Iterator[Failure]:
     if value is UNKNOWN:
         return
     if isinstance(declared, Scalar):
-        if not _fits(declared.name, value):
-            yield Failure(path, f"{path} must be of type {declared.name}, not {_kind(value)}")
+        if not _has_type(declared.name, value):
+            yield Failure(path, f"{path} must be of type {declared.name}, not {_type_name(value)}")
     elif isinstance(declared, ListOf):
         if not isinstance(value, list):
-            yield Failure(path, f"{path} must be a list, not {_kind(value)}")
+            yield Failure(path, f"{path} must be a list, not {_type_name(value)}")
             return
         for index, item in enumerate(value):
             yield from _check_value(declared.item, item, f"{path}[{index}]")
     elif not isinstance(value, dict):
-        yield Failure(path, f"{path} must be an object, not {_kind(value)}")
+        yield Failure(path, f"{path} must be an object, not {_type_name(value)}")
     elif isinstance(declared, MapOf):
         for key, item in value.items():
             yield from _check_value(declared.item, item, f"{path}.{key}")
@@ -108,7 +108,7 @@ def _check_value(declared: Type, value: Value, path: str) -> Iterator[Failure]:
         yield from _check_object(declared.properties, value, path)
 
 
-def _fits(name: str, value: Value) -> bool:
+def _has_type(name: str, value: Value) -> bool:
     if name == "any":
         return True
     if name == "string":
@@ -120,7 +120,7 @@ def _fits(name: str, value: Value) -> bool:
     return isinstance(value, int) if name == "integer" else isinstance(value, int | float)
 
 
-def _kind(value: Value) -> str:
+def _type_name(value: Value) -> str:
     if value is None:
         return "null"
     names = {str: "string", bool: "boolean", int: "integer", float: "number", list: "a list", dict: "an object"}
@@ -131,9 +131,9 @@ def _join(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
-def mark_secrets(properties: Mapping[str, Property], given: Mapping[str, Value]) -> Properties:
-    """Return ``given`` with every known value that the schema calls secret marked, nested ones too."""
-    return {name: _mark(properties.get(name), value) for name, value in given.items()}
+def mark_secrets(properties: Mapping[str, Property], values: Mapping[str, Value]) -> Properties:
+    """Return ``values`` with the known values that the schema flags as secret wrapped in Secret, recursively."""
+    return {name: _mark(properties.get(name), value) for name, value in values.items()}
 
 
 def _mark(declared: Property | None, value: Value) -> Value:

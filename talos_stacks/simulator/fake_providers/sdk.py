@@ -1,19 +1,22 @@
-"""Reads the schema of resources out of an installed, generated Pulumi SDK.
+"""Read resource schemas from an installed, generated Pulumi SDK.
 
-Names come from ``pulumi.getter``, types and required flags from annotations, tokens and secret flags from the body of
-the constructor.
-One thing the generated code does not carry: which fields *inside* an object are secret. That is given by the caller as
-``nested_secrets``, pairs of a type name and a property; a test holds them against the real plugin's schema.
+Names come from ``pulumi.getter``, types and required flags from annotations, and tokens and secret flags from the body
+of the constructor.
+
+The generated code does not say which fields inside an object are secret. The caller passes those as ``NestedSecrets``:
+pairs of a type name and a property. A test compares them with the real plugin's schema.
 """
 
 import ast
 import collections.abc
 import inspect
+import json
 import sys
 import textwrap
 import types
 import typing
 from collections.abc import Callable, Iterator, Mapping
+from importlib import resources
 from typing import Any
 
 import pulumi
@@ -23,43 +26,48 @@ from talos_stacks.simulator.fake_providers.schema import ListOf, MapOf, ObjectOf
 NestedSecrets = frozenset[tuple[str, str]]
 
 _SCALARS: Mapping[Any, str] = {str: "string", bool: "boolean", int: "integer", float: "number", Any: "any"}
-# Pulumi's own ``Input`` refers to these by name; the branch that they make is left out below.
+# Pulumi's ``Input`` has forward references to these. ``_flatten`` drops the union members that use them.
 _NAMES = {"Output": pulumi.Output, "T": type(None)}
 _objects: dict[tuple[type, NestedSecrets], ObjectOf] = {}
 _UNIONS = (typing.Union, types.UnionType)
 
 
+def plugin_version(sdk: types.ModuleType) -> str:
+    """Return the version of the plugin that an SDK was generated for."""
+    return str(json.loads((resources.files(sdk) / "pulumi-plugin.json").read_text())["version"])
+
+
 def resource_schema(
     resource: type[pulumi.Resource], args: type, secrets: NestedSecrets = frozenset()
 ) -> ResourceSchema:
-    """Read a resource from its class and its ``…Args`` class; ``TypeError`` for a class that is not generated."""
+    """Read a schema from a resource class and its ``…Args`` class. Raises TypeError if they are not generated code."""
     tree = _parse(resource._internal_init)  # type: ignore[attr-defined]
     token = _first_argument(tree, "__init__")
-    marked = _secret_outputs(tree)
+    secret_outputs = _secret_outputs(tree)
     return ResourceSchema(
         token=token,
-        inputs=_properties(args, secrets, marked),
-        outputs=_properties(resource, secrets, marked),
+        inputs=_properties(args, secrets, secret_outputs),
+        outputs=_properties(resource, secrets, secret_outputs),
     )
 
 
-def _properties(cls: type, secrets: NestedSecrets, marked: frozenset[str]) -> dict[str, Property]:
-    found: dict[str, Property] = {}
+def _properties(cls: type, secrets: NestedSecrets, secret_outputs: frozenset[str]) -> dict[str, Property]:
+    properties: dict[str, Property] = {}
     owner = _schema_name(cls)
     for name, prop in _getters(cls):
         names = vars(sys.modules[cls.__module__])
         hint = typing.get_type_hints(prop.fget, globalns=names, localns=_NAMES).get("return", Any)
-        found[name] = Property(
+        properties[name] = Property(
             name,
             _type(hint, secrets),
             required=type(None) not in _flatten(hint),
-            secret=name in marked or (owner, name) in secrets,
+            secret=name in secret_outputs or (owner, name) in secrets,
         )
-    return found
+    return properties
 
 
 def _getters(cls: type) -> Iterator[tuple[str, property]]:
-    """Yield a generated class's own properties; ``pulumi.getter`` leaves the schema's name on the function."""
+    """Yield a generated class's properties by schema name, which ``pulumi.getter`` stores on the function."""
     for value in vars(cls).values():
         if isinstance(value, property):
             name = getattr(value.fget, "_pulumi_name", None)
@@ -80,18 +88,18 @@ def _type(hint: Any, secrets: NestedSecrets) -> Type:
             return MapOf(_type(arguments[1], secrets))
         if inspect.isclass(candidate):
             return _object(candidate, secrets)
-    raise TypeError(f"the generated SDK has an annotation of a kind that is not known here: {hint}")
+    raise TypeError(f"unsupported annotation in the generated SDK: {hint}")
 
 
 def _object(cls: type, secrets: NestedSecrets) -> ObjectOf:
-    known = _objects.get((cls, secrets))
-    if known is None:
-        known = _objects[cls, secrets] = ObjectOf(_schema_name(cls), _properties(cls, secrets, frozenset()))
-    return known
+    cached = _objects.get((cls, secrets))
+    if cached is None:
+        cached = _objects[cls, secrets] = ObjectOf(_schema_name(cls), _properties(cls, secrets, frozenset()))
+    return cached
 
 
 def _flatten(hint: Any) -> tuple[Any, ...]:
-    """Return the members of a union, looking into ``Input[T]`` and ``Output[T]``, without the wrappers themselves."""
+    """Return the members of a union, unwrapping ``Input[T]`` and ``Output[T]``."""
     origin = typing.get_origin(hint)
     if origin is pulumi.Output:
         return _flatten(typing.get_args(hint)[0])
@@ -122,7 +130,7 @@ def _first_argument(tree: ast.AST, name: str) -> str:
     for call in _calls(tree, name):
         if call.args and isinstance(call.args[0], ast.Constant) and isinstance(call.args[0].value, str):
             return call.args[0].value
-    raise TypeError(f"no token was found in the generated code (no call of {name} with a name)")
+    raise TypeError(f"no type token in the generated code: no call of {name} has a string as its first argument")
 
 
 def _secret_outputs(tree: ast.AST) -> frozenset[str]:

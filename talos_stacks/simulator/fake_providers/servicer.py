@@ -1,7 +1,7 @@
-"""The gRPC side: turns the engine's calls into calls of a :class:`~lab.standin.resource.Provider`.
+"""Serve a fake provider over Pulumi's gRPC protocol.
 
-Every failure becomes one sentence. An error that nobody foresaw names its kind and place, never its text, which could
-hold a value.
+Every failure becomes a one-line error. An unexpected exception is reported by type and location, never by its text,
+which could contain a secret.
 """
 
 import asyncio
@@ -25,10 +25,10 @@ META = '{"schema_version":"1"}'
 
 
 class Servicer(provider_pb2_grpc.ResourceProviderServicer):
-    """One provider, served."""
+    """Translates Pulumi's calls into calls of one fake provider."""
 
     def __init__(self, provider: Provider, log: Log) -> None:
-        """Serve ``provider``; ``log`` takes a URN and a warning for the user."""
+        """``log`` takes a URN and a warning for the user."""
         self._provider = provider
         self._log = log
         self._running: set[asyncio.Task[Any]] = set()
@@ -45,7 +45,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         resource = self._provider.resources.get(token)
         if resource is None:
             known = ", ".join(sorted(self._provider.resources))
-            raise ProviderError(f"{token} is not simulated here; the lab knows {known}")
+            raise ProviderError(f"{token} is not simulated; the lab supports {known}")
         return resource
 
     async def Check(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
@@ -61,7 +61,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             )
 
     async def Diff(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
-        """Say what would change."""
+        """Compute the changes and replacements."""
         async with self._call(context):
             resource = self._resource(request.urn)
             state, inputs = _state(request.olds), without_nulls(decode(request.news))
@@ -69,40 +69,40 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             return difference(state, planned, resource.replacements(state, planned, changed(state, planned)))
 
     async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:  # noqa: N802
-        """Make a resource, or say what it would be."""
+        """Create a resource, or preview its creation."""
         async with self._call(context):
             resource = self._resource(request.urn)
             inputs = without_nulls(decode(request.properties))
             planned = await resource.plan(None, inputs)
             if request.preview:
                 return proto.CreateResponse(properties=_outputs(resource, {**planned, "id": UNKNOWN}))
-            identity, state = await resource.create(planned, inputs)
-            state = {**state, "id": state.get("id", identity), "__meta": META}
-            return proto.CreateResponse(id=identity, properties=_outputs(resource, state))
+            resource_id, state = await resource.create(planned, inputs)
+            state = {**state, "id": state.get("id", resource_id), "__meta": META}
+            return proto.CreateResponse(id=resource_id, properties=_outputs(resource, state))
 
     async def Read(self, request: proto.ReadRequest, context: Context) -> proto.ReadResponse:  # noqa: N802
         """Refresh a resource, or import one when no state is given."""
         async with self._call(context):
             resource = self._resource(request.urn)
-            identity, before = request.id, _state(request.properties)
+            resource_id, before = request.id, _state(request.properties)
             state: Properties | None
             if before:
-                state = await resource.read(identity, before)
-                inputs = _seen(decode(request.inputs), before, state or {})
+                state = await resource.read(resource_id, before)
+                inputs = _refreshed_inputs(decode(request.inputs), before, state or {})
             else:
-                identity, state = await resource.adopt(identity)
+                resource_id, state = await resource.import_resource(resource_id)
                 inputs = {name: state[name] for name in resource.schema.inputs if state.get(name) is not None}
             if state is None:
                 return proto.ReadResponse()
-            state = {**state, "id": identity, "__meta": META}
+            state = {**state, "id": resource_id, "__meta": META}
             return proto.ReadResponse(
-                id=identity,
+                id=resource_id,
                 properties=_outputs(resource, state),
                 inputs=encode(mark_secrets(resource.schema.inputs, inputs)),
             )
 
     async def Update(self, request: proto.UpdateRequest, context: Context) -> proto.UpdateResponse:  # noqa: N802
-        """Change a resource, or say what it would become."""
+        """Update a resource, or preview its update."""
         async with self._call(context):
             resource = self._resource(request.urn)
             state, inputs = _state(request.olds), without_nulls(decode(request.news))
@@ -113,58 +113,58 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             return proto.UpdateResponse(properties=_outputs(resource, planned))
 
     async def Delete(self, request: proto.DeleteRequest, context: Context) -> empty_pb2.Empty:  # noqa: N802
-        """Take a resource away."""
+        """Delete a resource."""
         async with self._call(context):
             await self._resource(request.urn).delete(request.id, _state(request.properties))
             return empty_pb2.Empty()
 
     async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:  # noqa: N802
-        """Refuse: the program makes itself what it needs."""
+        """Reject all functions, since the program computes what it needs itself."""
         async with self._call(context):
-            raise ProviderError(f"{request.tok} is not simulated here")
+            raise ProviderError(f"{request.tok} is not simulated")
 
     async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
         """Check the provider's own configuration."""
         async with self._call(context):
-            given = without_nulls(decode(request.news))
-            plain = plain_configuration(self._provider.configuration, given)
+            config = without_nulls(decode(request.news))
+            plain = plain_configuration(self._provider.configuration, config)
             failures = check_properties(self._provider.configuration, plain)
             failures = failures or self._provider.check_configuration(plain)
-            marked = mark_secrets(self._provider.configuration, given)
+            marked = mark_secrets(self._provider.configuration, config)
             return proto.CheckResponse(inputs=encode(marked), failures=_failures(failures))
 
     async def DiffConfig(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
-        """A changed provider configuration never replaces resources here."""
+        """Compare provider configurations. A change never replaces resources."""
         return difference(decode(request.olds), decode(request.news), ())
 
     async def Configure(  # noqa: N802
         self, request: proto.ConfigureRequest, context: Context
     ) -> proto.ConfigureResponse:
-        """Take the configuration."""
+        """Apply the provider's configuration."""
         async with self._call(context):
-            given = without_nulls(decode(request.args))
-            await self._provider.configure(plain_configuration(self._provider.configuration, given))
+            config = without_nulls(decode(request.args))
+            await self._provider.configure(plain_configuration(self._provider.configuration, config))
             return proto.ConfigureResponse(supportsPreview=True)
 
     async def Handshake(  # noqa: N802
         self, request: proto.ProviderHandshakeRequest, context: Context
     ) -> proto.ProviderHandshakeResponse:
-        """Agree on the protocol: plain values, no secrets, no references."""
+        """Accept only plain values: no secrets and no resource references."""
         return proto.ProviderHandshakeResponse()
 
     async def GetPluginInfo(self, request: empty_pb2.Empty, context: Context) -> plugin_pb2.PluginInfo:  # noqa: N802
-        """Give the version that the SDK asks for."""
+        """Return the plugin version that the installed SDK requires."""
         return plugin_pb2.PluginInfo(version=self._provider.version)
 
     async def GetSchema(  # noqa: N802
         self, request: proto.GetSchemaRequest, context: Context
     ) -> proto.GetSchemaResponse:
-        """Give the name and version alone: the SDK holds the rest."""
+        """Return only the name and version. The SDK has the rest of the schema."""
         name, version = self._provider.name, self._provider.version
         return proto.GetSchemaResponse(schema=f'{{"name": "{name}", "version": "{version}"}}')
 
     async def Cancel(self, request: empty_pb2.Empty, context: Context) -> empty_pb2.Empty:  # noqa: N802
-        """Stop what is under way: the engine was interrupted."""
+        """Cancel all running calls, because Pulumi was interrupted."""
         for task in self._running:
             task.cancel()
         return empty_pb2.Empty()
@@ -174,8 +174,8 @@ def _state(struct: Struct) -> Properties:
     return {name: value for name, value in decode(struct).items() if name != "__meta"}
 
 
-def _seen(inputs: Properties, before: Properties, now: Properties) -> Properties:
-    """Return the inputs with what a refresh found changed, as Pulumi's bridge to such providers does."""
+def _refreshed_inputs(inputs: Properties, before: Properties, now: Properties) -> Properties:
+    """Return the inputs with the drift that a refresh found, as Pulumi's Terraform bridge does."""
     return {
         name: now[name] if name in now and now[name] != before.get(name) else value for name, value in inputs.items()
     }

@@ -1,31 +1,31 @@
-"""What a pretended platform remembers: one JSON file per lab, shared by every plugin process."""
+"""The state of a fake platform: one JSON file per lab, shared by all plugin processes."""
 
 import contextlib
-import fcntl
 import json
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 State = dict[str, dict[str, Any]]
 
 
 class Store:
-    """Reads and writes the file, one process at a time."""
+    """Reads and writes the state file. Writers take a lock and replace the file atomically, so readers need none."""
 
     def __init__(self, platform: str, sections: Sequence[str], path: Path | None = None) -> None:
-        """Keep ``sections``, which are empty at first, in ``path``; without one, in the lab's own file."""
-        self._platform, self._sections, self._given = platform, sections, path
+        """``sections`` are the top-level keys, which start empty. ``path`` defaults to a file in the lab's folder."""
+        self._platform, self._sections, self._explicit_path = platform, sections, path
 
     @property
     def _path(self) -> Path:
-        return self._given or self._default_path()
+        return self._explicit_path or self._default_path()
 
     def _default_path(self) -> Path:
-        """Return the file in the folder of the lab's run; raises ``ProviderError`` outside a lab."""
+        """Return the file in the current lab's folder. Raises ProviderError outside a lab."""
         name = f"{self._platform}.json"
         if directory := os.environ.get("LAB_DIR"):
             return Path(directory) / name
@@ -35,30 +35,20 @@ class Store:
         if socket := os.environ.get("LAB_SOCKET"):
             return Path(f"{socket}.{name}")
         raise ProviderError(
-            f"the stand-in for {self._platform} runs inside a lab only: LAB_HOME and LAB_SOCKET are not set"
+            f"the fake {self._platform} provider only runs inside a lab: LAB_HOME and LAB_SOCKET are not set"
         )
 
     def read(self) -> State:
-        """Return what is there now."""
-        with self._locked():
-            return self._load()
-
-    @contextlib.contextmanager
-    def change(self) -> Iterator[State]:
-        """Give the state to change; it is written when the block ends well, and left alone when it fails."""
-        with self._locked():
-            state = self._load()
-            yield state
-            partial = self._path.with_suffix(".new")
-            partial.write_text(json.dumps(state, indent=1, sort_keys=True))
-            partial.replace(self._path)
-
-    def _load(self) -> State:
+        """Return the current state."""
         state = json.loads(self._path.read_text()) if self._path.exists() else {}
         return {section: state.get(section, {}) for section in self._sections}
 
     @contextlib.contextmanager
-    def _locked(self) -> Iterator[None]:
-        with self._path.with_suffix(".lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            yield
+    def change(self) -> Iterator[State]:
+        """Yield the state for modification, and save it unless the block raises."""
+        with hold(self._path.with_suffix(".lock")):
+            state = self.read()
+            yield state
+            temporary = self._path.with_suffix(".new")
+            temporary.write_text(json.dumps(state, indent=1, sort_keys=True))
+            temporary.replace(self._path)

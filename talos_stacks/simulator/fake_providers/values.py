@@ -1,9 +1,9 @@
-"""Property values as they travel between the engine and a plugin, and as plain Python values.
+"""Convert property values between Pulumi's wire format and plain Python values.
 
-The engine sends protobuf structs in which secrets, unknown values and references are marked by signatures. In here a
-value is a plain ``str``, ``bool``, ``int``, ``float``, ``None``, ``list`` or ``dict``, or ``UNKNOWN``. Marks of
-secrecy are dropped on the way in: these plugins answer ``acceptSecrets: false`` as the bridged ones do, so the engine
-keeps the marks of inputs itself, and the schema says which outputs are secret on the way out.
+Pulumi sends protobuf structs in which signatures mark secrets, unknown values and references. Here, a value is a plain
+``str``, ``bool``, ``int``, ``float``, ``None``, ``list`` or ``dict``, or ``UNKNOWN``. Decoding drops the secret marks:
+like the bridged providers, the fakes respond with ``acceptSecrets: false``, so Pulumi tracks secret inputs itself. The
+schema determines which outputs are secret.
 """
 
 from collections.abc import Mapping
@@ -17,15 +17,14 @@ Properties = dict[str, Value]
 
 _UNKNOWN_ON_WIRE: Final = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
 _SIGNATURE: Final = "4dabf18193072939515e22adb298388d"
-_SECRET: Final = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - a mark of the wire format, no password
+_SECRET: Final = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - a signature of the wire format
 _OUTPUT: Final = "d0e6a833031e9bbcd3f4e8bde6ca49a4"
 
 
 class Unknown:
-    """The value of something that does not exist yet: a preview's placeholder."""
+    """The placeholder for a value that is not known during a preview."""
 
     def __repr__(self) -> str:
-        """Show what it is, for failing tests."""
         return "UNKNOWN"
 
 
@@ -33,12 +32,11 @@ UNKNOWN: Final = Unknown()
 
 
 class Secret:
-    """A value on its way out that the engine must encrypt."""
+    """An outgoing value that Pulumi must encrypt."""
 
     __slots__ = ("value",)
 
     def __init__(self, value: Value) -> None:
-        """Mark ``value``."""
         self.value = value
 
     def __repr__(self) -> str:
@@ -47,7 +45,7 @@ class Secret:
 
 
 def decode(struct: Struct) -> Properties:
-    """Turn a protobuf struct into plain values; marks of secrecy are dropped, whole numbers are ``int``."""
+    """Convert a protobuf struct to plain values. Secret marks are dropped, and whole numbers become ``int``."""
     return {key: _decode(value) for key, value in struct.fields.items()}
 
 
@@ -77,11 +75,11 @@ def _decode_object(struct: Struct) -> Value:
         return _decode(fields["value"])
     if signature == _OUTPUT:
         return _decode(fields["value"]) if "value" in fields else UNKNOWN
-    raise ValueError("assets, archives and resource references are not among the inputs of these resources")
+    raise ValueError("assets, archives and resource references are not supported as inputs")
 
 
 def encode(properties: Mapping[str, Value]) -> Struct:
-    """Turn plain values into a protobuf struct; ``UNKNOWN`` and ``Secret`` become the engine's marks."""
+    """Convert plain values to a protobuf struct, with Pulumi's signatures for ``UNKNOWN`` and ``Secret``."""
     struct = Struct()
     _fill(struct, properties)
     return struct
@@ -117,7 +115,7 @@ def _encode(wire: Wire, value: Value) -> None:
 
 
 def has_unknown(value: Value) -> bool:
-    """Say whether ``value`` is or holds an unknown value."""
+    """Return whether a value is or contains ``UNKNOWN``."""
     if value is UNKNOWN:
         return True
     if isinstance(value, Mapping):
@@ -128,7 +126,7 @@ def has_unknown(value: Value) -> bool:
 
 
 def without_nulls(value: Value) -> Value:
-    """Return ``value`` without the object keys that are null: to a provider, null and left out are the same."""
+    """Remove null properties recursively. Providers treat null and missing alike."""
     if isinstance(value, Mapping):
         return {key: without_nulls(item) for key, item in value.items() if item is not None}
     if isinstance(value, list):

@@ -79,7 +79,7 @@ async def serve(run: Run, stack: StackFile, cluster: Cluster, stop: Callable[[st
     ids = {str(node["server"]): f"kubeadm-{node['name']}" for node in stack.kubeadm if node.get("server")}
     servers = {server: machine for server, uuid in ids.items() if (machine := cluster.find(uuid))}
     store = Store("openstack", ("things",), run.folder / "openstack.json")
-    change = Cloud(SimulatorClient(), store, lambda: existing.of(stack.cluster)).change
+    change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).change
     url = urlsplit(stack.identity_service)
     api = Api(f"{url.scheme}://{url.netloc}", stack.openstack_region, services(servers, stop, change))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

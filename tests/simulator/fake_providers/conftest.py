@@ -1,5 +1,6 @@
-"""Fixtures of the pretended Proxmox VE."""
+"""Fixtures for the fake provider tests."""
 
+import socket
 import threading
 from collections.abc import AsyncIterator, Iterator
 from http.server import ThreadingHTTPServer
@@ -9,8 +10,8 @@ import pytest
 
 from talos_stacks.simulator.fake_providers.proxmoxve.provider import Proxmoxve
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from tests.simulator.fake_providers.plugin import Plugin, served
-from tests.simulator.fake_providers.proxmox import TOKEN, Images, World
+from tests.simulator.fake_providers.plugin import Plugin, serve
+from tests.simulator.fake_providers.proxmox import TOKEN, FakeMachines, Images
 
 
 @pytest.fixture(scope="module")
@@ -22,12 +23,20 @@ def factory() -> Iterator[str]:
 
 
 @pytest.fixture
-def world() -> World:
-    return World()
+def closed_port() -> Iterator[int]:
+    """A loopback port that refuses connections, because it is bound but not listening."""
+    with socket.socket() as reservation:
+        reservation.bind(("127.0.0.1", 0))
+        yield reservation.getsockname()[1]
 
 
 @pytest.fixture
-async def proxmox(tmp_path: Path, world: World) -> AsyncIterator[Plugin]:
-    async with served(Proxmoxve(Store(tmp_path / "proxmox.json"), world)) as plugin:
+def machines() -> FakeMachines:
+    return FakeMachines()
+
+
+@pytest.fixture
+async def proxmox(tmp_path: Path, machines: FakeMachines) -> AsyncIterator[Plugin]:
+    async with serve(Proxmoxve(Store(tmp_path / "proxmox.json"), machines)) as plugin:
         await plugin.configure(endpoint="https://pve:8006", apiToken=TOKEN, insecure="true")
         yield plugin

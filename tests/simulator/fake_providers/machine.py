@@ -1,4 +1,4 @@
-"""A machine for the Talos stand-in to talk to: real TLS, and answers that a test chooses."""
+"""A minimal Talos API server for the fake Talos provider, with real TLS and scripted responses."""
 
 import base64
 from collections.abc import AsyncIterator, Callable
@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from grpclib.server import Server
-from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceBase
-from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceBase
 
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.gen import common_pb2, machine_pb2, storage_pb2
+from talos_stacks.clients.talos.gen.machine_grpc import MachineServiceBase
+from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceBase
 from tests.clients.talos.machines import archive, kubeconfig_text, server_context
 from tests.clients.talos.pki import Authority
 
@@ -21,7 +21,7 @@ Fail = Callable[[str, int], None]
 
 @dataclass
 class Machine:
-    """A machine with a port; ``fail`` may raise at a call, told its name and how often it came."""
+    """Records its calls. ``fail`` gets each call's name and count, and may raise to fail the call."""
 
     authority: Authority = field(default_factory=Authority)
     port: int = 0
@@ -31,18 +31,18 @@ class Machine:
     requests: list[Any] = field(default_factory=list)
     nodes: list[str | None] = field(default_factory=list)
 
-    def called(self, call: str, stream: Any, request: Any) -> None:
+    def record(self, call: str, stream: Any, request: Any) -> None:
         self.calls.append(call)
         self.requests.append(request)
         self.nodes.append(stream.metadata.get("node"))
         self.fail(call, self.calls.count(call))
 
     def inputs(self, **changes: Any) -> dict[str, Any]:
-        person = self.authority.client()
-        parts = {"caCertificate": self.authority.pem, "clientCertificate": person.crt, "clientKey": person.key}
-        identity = {name: base64.b64encode(pem).decode() for name, pem in parts.items()}
+        client = self.authority.client()
+        parts = {"caCertificate": self.authority.pem, "clientCertificate": client.crt, "clientKey": client.key}
+        credentials = {name: base64.b64encode(pem).decode() for name, pem in parts.items()}
         address = {"node": "10.5.0.2", "endpoint": f"127.0.0.1:{self.port}"}
-        return {**address, "clientConfiguration": identity, **changes}
+        return {**address, "clientConfiguration": credentials, **changes}
 
 
 class MachineService(MachineServiceBase):
@@ -51,25 +51,25 @@ class MachineService(MachineServiceBase):
 
     async def ApplyConfiguration(self, stream: Any) -> None:  # noqa: N802
         request = await stream.recv_message()
-        self.machine.called("apply", stream, request)
-        answer = machine_pb2.ApplyConfiguration(mode=self.machine.mode)
-        await stream.send_message(machine_pb2.ApplyConfigurationResponse(messages=[answer]))
+        self.machine.record("apply", stream, request)
+        response = machine_pb2.ApplyConfiguration(mode=self.machine.mode)
+        await stream.send_message(machine_pb2.ApplyConfigurationResponse(messages=[response]))
 
     async def Bootstrap(self, stream: Any) -> None:  # noqa: N802
-        self.machine.called("bootstrap", stream, await stream.recv_message())
+        self.machine.record("bootstrap", stream, await stream.recv_message())
         await stream.send_message(machine_pb2.BootstrapResponse(messages=[machine_pb2.Bootstrap()]))
 
     async def Kubeconfig(self, stream: Any) -> None:  # noqa: N802
-        self.machine.called("kubeconfig", stream, await stream.recv_message())
+        self.machine.record("kubeconfig", stream, await stream.recv_message())
         text = kubeconfig_text(self.machine.authority.pem, self.machine.authority.client())
         await stream.send_message(common_pb2.Data(bytes=archive(text)))
 
     async def Reset(self, stream: Any) -> None:  # noqa: N802
-        self.machine.called("reset", stream, await stream.recv_message())
+        self.machine.record("reset", stream, await stream.recv_message())
         await stream.send_message(machine_pb2.ResetResponse(messages=[machine_pb2.Reset()]))
 
     async def Version(self, stream: Any) -> None:  # noqa: N802
-        self.machine.called("version", stream, await stream.recv_message())
+        self.machine.record("version", stream, await stream.recv_message())
         await stream.send_message(machine_pb2.VersionResponse(messages=[machine_pb2.Version()]))
 
 
@@ -78,19 +78,19 @@ class StorageService(StorageServiceBase):
         self.machine = machine
 
     async def Disks(self, stream: Any) -> None:  # noqa: N802
-        self.machine.called("disks", stream, await stream.recv_message())
+        self.machine.record("disks", stream, await stream.recv_message())
         await stream.send_message(storage_pb2.DisksResponse(messages=[storage_pb2.Disks()]))
 
 
-MachineService.__abstractmethods__ = frozenset()  # the other calls are not made
+MachineService.__abstractmethods__ = frozenset()  # the provider calls no other method
 StorageService.__abstractmethods__ = frozenset()
 
 
 @asynccontextmanager
 async def running(machine: Machine, configured: bool) -> AsyncIterator[Machine]:
     authority = machine.authority if configured else None
-    machines, storage = MachineService(machine), StorageService(machine)  # type: ignore[abstract]
-    server = Server([machines, storage], status_details_codec=NoDetails())
+    machine_service, storage = MachineService(machine), StorageService(machine)  # type: ignore[abstract]
+    server = Server([machine_service, storage], status_details_codec=NoDetails())
     pair = machine.authority.server("127.0.0.1") if configured else Authority("maintenance").server("127.0.0.1")
     await server.start("127.0.0.1", 0, ssl=server_context(authority, pair))
     machine.port = server._server.sockets[0].getsockname()[1]  # type: ignore[union-attr]

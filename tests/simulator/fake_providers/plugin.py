@@ -1,4 +1,4 @@
-"""A stand-in served over gRPC as the engine would call it, for tests."""
+"""Call a fake provider over gRPC, as Pulumi does."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -12,54 +12,58 @@ from talos_stacks.simulator.fake_providers.resource import Provider
 from talos_stacks.simulator.fake_providers.servicer import Servicer
 from talos_stacks.simulator.fake_providers.values import decode, encode
 
-CheckAnswer = tuple[dict[str, Any], list[tuple[str, str]]]
+CheckResult = tuple[dict[str, Any], list[tuple[str, str]]]
 
 
 class Plugin:
-    """Calls with plain values in and out; a call that fails raises ``grpc.aio.AioRpcError``."""
+    """A client that takes and returns plain values. A failed call raises ``grpc.aio.AioRpcError``."""
 
     def __init__(self, stub: Any, warnings: list[str]) -> None:
         self.stub = stub
         self.warnings = warnings
 
-    async def configure(self, **given: Any) -> None:
-        await self.stub.Configure(proto.ConfigureRequest(args=encode(given)))
+    async def configure(self, **config: Any) -> None:
+        await self.stub.Configure(proto.ConfigureRequest(args=encode(config)))
 
-    async def check_config(self, **given: Any) -> list[tuple[str, str]]:
-        answer = await self.stub.CheckConfig(proto.CheckRequest(urn=urn("pulumi:providers:x"), news=encode(given)))
-        return [(failure.property, failure.reason) for failure in answer.failures]
+    async def check_config(self, **config: Any) -> list[tuple[str, str]]:
+        response = await self.stub.CheckConfig(proto.CheckRequest(urn=urn("pulumi:providers:x"), news=encode(config)))
+        return [(failure.property, failure.reason) for failure in response.failures]
 
-    async def check(self, token: str, news: dict[str, Any], name: str = "a") -> CheckAnswer:
-        answer = await self.stub.Check(proto.CheckRequest(urn=urn(token, name), news=encode(news)))
-        return decode(answer.inputs), [(failure.property, failure.reason) for failure in answer.failures]
+    async def check(self, token: str, news: dict[str, Any], name: str = "a") -> CheckResult:
+        response = await self.stub.Check(proto.CheckRequest(urn=urn(token, name), news=encode(news)))
+        return decode(response.inputs), [(failure.property, failure.reason) for failure in response.failures]
 
     async def create(self, token: str, inputs: dict[str, Any], preview: bool = False) -> tuple[str, dict[str, Any]]:
-        answer = await self.stub.Create(proto.CreateRequest(urn=urn(token), properties=encode(inputs), preview=preview))
-        return answer.id, decode(answer.properties)
+        response = await self.stub.Create(
+            proto.CreateRequest(urn=urn(token), properties=encode(inputs), preview=preview)
+        )
+        return response.id, decode(response.properties)
 
     async def diff(self, token: str, state: dict[str, Any], news: dict[str, Any]) -> proto.DiffResponse:
         request = proto.DiffRequest(id="x", urn=urn(token), olds=encode(state), news=encode(news))
-        answer: proto.DiffResponse = await self.stub.Diff(request)
-        return answer
+        response: proto.DiffResponse = await self.stub.Diff(request)
+        return response
 
-    async def update(self, token: str, identity: str, state: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
-        request = proto.UpdateRequest(id=identity, urn=urn(token), olds=encode(state), news=encode(news))
+    async def update(self, token: str, resource_id: str, state: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
+        request = proto.UpdateRequest(id=resource_id, urn=urn(token), olds=encode(state), news=encode(news))
         return decode((await self.stub.Update(request)).properties)
 
     async def read(
-        self, token: str, identity: str, state: dict[str, Any], inputs: dict[str, Any] | None = None
+        self, token: str, resource_id: str, state: dict[str, Any], inputs: dict[str, Any] | None = None
     ) -> proto.ReadResponse:
-        request = proto.ReadRequest(id=identity, urn=urn(token), properties=encode(state), inputs=encode(inputs or {}))
-        answer: proto.ReadResponse = await self.stub.Read(request)
-        return answer
+        request = proto.ReadRequest(
+            id=resource_id, urn=urn(token), properties=encode(state), inputs=encode(inputs or {})
+        )
+        response: proto.ReadResponse = await self.stub.Read(request)
+        return response
 
-    async def delete(self, token: str, identity: str, state: dict[str, Any]) -> None:
-        await self.stub.Delete(proto.DeleteRequest(id=identity, urn=urn(token), properties=encode(state)))
+    async def delete(self, token: str, resource_id: str, state: dict[str, Any]) -> None:
+        await self.stub.Delete(proto.DeleteRequest(id=resource_id, urn=urn(token), properties=encode(state)))
 
 
 @asynccontextmanager
-async def served(provider: Provider) -> AsyncIterator[Plugin]:
-    """Serve ``provider`` on a port of its own."""
+async def serve(provider: Provider) -> AsyncIterator[Plugin]:
+    """Serve a provider on a free port."""
     warnings: list[str] = []
 
     async def log(_urn: str, message: str) -> None:
@@ -75,5 +79,5 @@ async def served(provider: Provider) -> AsyncIterator[Plugin]:
 
 
 def urn(token: str, name: str = "a") -> str:
-    """Name a resource as the engine does."""
+    """Return a resource's URN."""
     return f"urn:pulumi:test::project::{token}::{name}"

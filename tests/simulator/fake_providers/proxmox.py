@@ -1,4 +1,4 @@
-"""What the tests of the pretended Proxmox VE share: a world that remembers, an Image Factory, and inputs."""
+"""Helpers for the fake cloud and Proxmox VE tests: fake machines, an Image Factory and resource inputs."""
 
 from collections.abc import Mapping
 from http.server import BaseHTTPRequestHandler
@@ -16,22 +16,22 @@ SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 CONTENT = {"qcow2": b"QFI\xfb" + bytes(600), "raw.xz": b"\xfd7zXZ\x00", "raw.zst": b"\x28\xb5\x2f\xfd" + bytes(9)}
 
 
-class World:
-    """Remembers what was asked of it."""
+class FakeMachines:
+    """Records the calls that a provider makes to the simulator."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[Any, ...]] = []
+        self.calls: list[tuple[Any, ...]] = []
         self.hardware: dict[str, Any] = {}
 
     async def create(self, hardware: Mapping[str, Any]) -> None:
         self.hardware = dict(hardware)
-        self.asked.append(("create", hardware["name"]))
+        self.calls.append(("create", hardware["name"]))
 
     async def delete(self, uuid: str) -> None:
-        self.asked.append(("delete", uuid))
+        self.calls.append(("delete", uuid))
 
     async def power(self, uuid: str, state: str) -> None:
-        self.asked.append(("power", uuid, state))
+        self.calls.append(("power", uuid, state))
 
 
 class Images(BaseHTTPRequestHandler):
@@ -47,8 +47,8 @@ class Images(BaseHTTPRequestHandler):
         pass
 
 
-def image(factory: str, form: str = "qcow2", **changes: Any) -> dict[str, Any]:
-    url = f"{factory}/image/{SCHEMATIC}/v1.13.9/nocloud-amd64.{form}"
+def image(factory: str, image_format: str = "qcow2", **changes: Any) -> dict[str, Any]:
+    url = f"{factory}/image/{SCHEMATIC}/v1.13.9/nocloud-amd64.{image_format}"
     return {"contentType": "import", "datastoreId": "local", "nodeName": "pve", "url": url} | changes
 
 
@@ -68,11 +68,11 @@ def machine(**changes: Any) -> dict[str, Any]:
     } | changes
 
 
-async def failing(call: Any) -> str:
+async def error_of(call: Any) -> str:
     with pytest.raises(grpc.aio.AioRpcError) as caught:
         await call
     return str(caught.value.details())
 
 
-async def with_image(plugin: Plugin, factory: str) -> None:
+async def download_image(plugin: Plugin, factory: str) -> None:
     await plugin.create(FILE, image(factory))

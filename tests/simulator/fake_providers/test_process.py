@@ -1,4 +1,4 @@
-"""A stand-in as a process: what the engine sees of it, and how it ends."""
+"""A fake provider as a plugin process: start-up and shutdown."""
 
 import os
 import signal
@@ -18,12 +18,10 @@ from pulumi.runtime.proto import provider_pb2_grpc
 from talos_stacks.simulator.fake_providers.values import encode
 from tests.waiting import eventually
 
-ENGINE = "127.0.0.1:1"
-
 
 @contextmanager
-def started(package: str) -> Iterator[tuple["subprocess.Popen[str]", Any]]:
-    command = [sys.executable, "-m", "talos_stacks.simulator.fake_providers", package, ENGINE]
+def start_plugin(package: str, engine: str) -> Iterator[tuple["subprocess.Popen[str]", Any]]:
+    command = [sys.executable, "-m", "talos_stacks.simulator.fake_providers", package, engine]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout is not None
@@ -44,12 +42,13 @@ def started(package: str) -> Iterator[tuple["subprocess.Popen[str]", Any]]:
     ],
 )
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_plugin_prints_its_port_tells_its_version_and_ends_quietly(
-    package: str, version: str, number: signal.Signals
+def test_plugin_serves_its_version_and_exits_cleanly_on_a_signal(
+    package: str, version: str, number: signal.Signals, closed_port: int
 ) -> None:
-    with started(package) as (process, stub):
+    engine = f"127.0.0.1:{closed_port}"
+    with start_plugin(package, engine) as (process, stub):
         assert stub.GetPluginInfo(empty_pb2.Empty()).version == version
-        assert stub.Handshake(proto.ProviderHandshakeRequest(engine_address=ENGINE)) is not None
+        assert stub.Handshake(proto.ProviderHandshakeRequest(engine_address=engine)) is not None
         assert not stub.Configure(proto.ConfigureRequest(args=encode(CONFIGURATIONS[package]))).acceptSecrets
         process.send_signal(number)
         assert process.wait(60) == 0
@@ -79,10 +78,11 @@ CONFIGURATIONS = {
 }
 
 
-def test_a_plugin_ends_when_the_engine_is_gone() -> None:
+def test_plugin_exits_when_pulumi_is_killed(closed_port: int) -> None:
+    address = f"127.0.0.1:{closed_port}"
     script = (
         "import subprocess, sys, time\n"
-        f"command = [sys.executable, '-m', 'talos_stacks.simulator.fake_providers', 'talos', '{ENGINE}']\n"
+        f"command = [sys.executable, '-m', 'talos_stacks.simulator.fake_providers', 'talos', '{address}']\n"
         "plugin = subprocess.Popen(command, stdout=subprocess.PIPE)\n"
         "plugin.stdout.readline()\n"
         "print(plugin.pid, flush=True)\n"
@@ -93,7 +93,7 @@ def test_a_plugin_ends_when_the_engine_is_gone() -> None:
         assert engine.stdout is not None
         plugin = int(engine.stdout.readline())
         engine.kill()
-    eventually(lambda: not is_running(plugin), what="the end of the plugin")
+    eventually(lambda: not is_running(plugin), what="the plugin to exit")
 
 
 def is_running(process: int) -> bool:

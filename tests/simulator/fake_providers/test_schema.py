@@ -1,11 +1,11 @@
-"""The schemas read from the SDKs are those of the real plugins."""
+"""The schemas read from the SDKs match those recorded from the real plugins."""
 
 import json
 from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package as openstack
 from talos_stacks.simulator.fake_providers.openstack.provider import KINDS
 from talos_stacks.simulator.fake_providers.proxmoxve import package as proxmoxve
@@ -28,20 +28,20 @@ from talos_stacks.simulator.fake_providers.values import UNKNOWN, Secret
 from tests.shared import shared
 
 Flags = tuple[str, bool, bool]
-#: Where SDK 8.6.0 and the recorded schema of 8.3.0 differ. (The recording leaves descriptions out, and this with them.)
+#: Differences between SDK 8.6.0 and the recorded schema of 8.3.0. The recording strips every ``description`` key.
 NEWER_SDK = {"proxmoxve:index/vmLegacy:VmLegacy": {"description"}}
 
 
 def flatten(properties: dict[str, Property], path: str = "") -> dict[str, Flags]:
-    found: dict[str, Flags] = {}
+    actual: dict[str, Flags] = {}
     for name, declared in properties.items():
-        found[path + name] = (kind(declared.type), declared.required, declared.secret)
+        actual[path + name] = (kind(declared.type), declared.required, declared.secret)
         inner = declared.type
         while isinstance(inner, ListOf | MapOf):
             inner = inner.item
         if isinstance(inner, ObjectOf):
-            found |= flatten(dict(inner.properties), f"{path}{name}.")
-    return found
+            actual |= flatten(dict(inner.properties), f"{path}{name}.")
+    return actual
 
 
 def kind(declared: Type) -> str:
@@ -55,16 +55,16 @@ def kind(declared: Type) -> str:
 def recorded(
     schema: dict[str, Any], properties: dict[str, Any], required: list[str], path: str = ""
 ) -> dict[str, Flags]:
-    found: dict[str, Flags] = {}
+    actual: dict[str, Flags] = {}
     for name, declared in properties.items():
-        found[path + name] = (recorded_kind(declared), name in required, declared.get("secret", False))
+        actual[path + name] = (recorded_kind(declared), name in required, declared.get("secret", False))
         inner = declared
         while "items" in inner or "additionalProperties" in inner:
             inner = inner.get("items") or inner["additionalProperties"]
         target = schema["types"].get(inner.get("$ref", "").removeprefix("#/types/"))
         if target and "properties" in target:
-            found |= recorded(schema, target["properties"], target.get("required", []), f"{path}{name}.")
-    return found
+            actual |= recorded(schema, target["properties"], target.get("required", []), f"{path}{name}.")
+    return actual
 
 
 def recorded_kind(declared: dict[str, Any]) -> str:
@@ -77,15 +77,15 @@ def recorded_kind(declared: dict[str, Any]) -> str:
     return str(declared["type"])
 
 
-def compare(found: dict[str, Flags], expected: dict[str, Flags]) -> dict[str, tuple[Flags | None, Flags | None]]:
-    names = found.keys() | expected.keys()
-    return {name: (found.get(name), expected.get(name)) for name in names if found.get(name) != expected.get(name)}
+def compare(actual: dict[str, Flags], expected: dict[str, Flags]) -> dict[str, tuple[Flags | None, Flags | None]]:
+    names = actual.keys() | expected.keys()
+    return {name: (actual.get(name), expected.get(name)) for name in names if actual.get(name) != expected.get(name)}
 
 
 @pytest.mark.parametrize(
     "read", [proxmoxve.VM, proxmoxve.POOL, proxmoxve.FILE, proxmoxve.FILE_LEGACY, proxmoxve.PCI], ids=lambda s: s.token
 )
-def test_a_proxmoxve_resource_has_the_properties_of_the_real_plugin(read: ResourceSchema) -> None:
+def test_proxmoxve_resource_matches_the_real_schema(read: ResourceSchema) -> None:
     schema = json.loads(shared("providers/proxmoxve.json").read_text())
     real = schema["resources"][read.token]
     inputs = recorded(schema, real["inputProperties"], real.get("requiredInputs", []))
@@ -95,7 +95,7 @@ def test_a_proxmoxve_resource_has_the_properties_of_the_real_plugin(read: Resour
     assert compare(flatten(dict(read.outputs)), outputs).keys() == newer
 
 
-def test_the_proxmoxve_configuration_is_that_of_the_real_plugin() -> None:
+def test_proxmoxve_configuration_matches_the_real_schema() -> None:
     schema = json.loads(shared("providers/proxmoxve.json").read_text())
     real = recorded(schema, schema["provider"]["inputProperties"], [])
     assert compare(flatten(dict(proxmoxve.CONFIGURATION)), real) == {}
@@ -105,8 +105,8 @@ RECORDED = [kind for kind in KINDS if kind.schema is not openstack.PORT_GROUPS]
 
 
 @pytest.mark.parametrize("kind", RECORDED, ids=lambda kind: kind.__name__)
-def test_an_openstack_resource_has_the_properties_of_the_real_plugin_and_is_replaced_by_the_same(
-    kind: type[Thing],
+def test_openstack_resource_matches_the_real_schema_and_replacements(
+    kind: type[CloudResource],
 ) -> None:
     schema = json.loads(shared("providers/openstack.json").read_text())
     real = schema["resources"][kind.schema.token]
@@ -120,45 +120,45 @@ def test_an_openstack_resource_has_the_properties_of_the_real_plugin_and_is_repl
 
 
 @pytest.mark.parametrize("kind", SCALEWAY, ids=lambda kind: kind.__name__)
-def test_a_scaleway_resource_has_the_properties_of_the_real_plugin_and_is_replaced_by_the_same(
-    kind: type[Thing],
+def test_scaleway_resource_matches_the_real_schema_and_replacements(
+    kind: type[CloudResource],
 ) -> None:
     schema = json.loads(shared("providers/scaleway.json").read_text())
     real = schema["resources"][kind.schema.token]
     inputs = recorded(schema, real["inputProperties"], real.get("requiredInputs", []))
-    found = flatten(dict(kind.schema.inputs))
-    assert {name.rpartition(".")[2] for name in compare(found, inputs)} <= {"description"}
+    actual = flatten(dict(kind.schema.inputs))
+    assert {name.rpartition(".")[2] for name in compare(actual, inputs)} <= {"description"}
     assert kind.replaced_by == {
         name for name, declared in real["inputProperties"].items() if replaces(schema, declared)
     }
 
 
-def test_the_scaleway_configuration_is_that_of_the_real_plugin() -> None:
+def test_scaleway_configuration_matches_the_real_schema() -> None:
     schema = json.loads(shared("providers/scaleway.json").read_text())
     real = recorded(schema, schema["provider"]["inputProperties"], [])
     assert compare(flatten(dict(scaleway.CONFIGURATION)), real) == {}
 
 
 def replaces(schema: dict[str, Any], declared: dict[str, Any]) -> bool:
-    """Whether a change of a property, or of anything in it, needs another resource."""
+    """Return whether a change to a property, or to anything in it, replaces the resource."""
     target = schema["types"].get(declared.get("items", declared).get("$ref", "").removeprefix("#/types/"), {})
     inner = target.get("properties", {}).values()
-    return declared.get("willReplaceOnChanges", False) or any(replaces(schema, each) for each in inner)
+    return declared.get("willReplaceOnChanges", False) or any(replaces(schema, item) for item in inner)
 
 
-def test_the_openstack_configuration_is_that_of_the_real_plugin() -> None:
+def test_openstack_configuration_matches_the_real_schema() -> None:
     schema = json.loads(shared("providers/openstack.json").read_text())
     real = recorded(schema, schema["provider"]["inputProperties"], [])
     assert compare(flatten(dict(openstack.CONFIGURATION)), real) == {}
 
 
-def test_what_a_schema_does_not_declare_is_refused() -> None:
+def test_undeclared_property_is_rejected() -> None:
     failures = check_properties(proxmoxve.VM.inputs, {"nodeName": "pve", "memory": {"dedicated": 512, "size": 1}})
     assert [failure.property for failure in failures] == ["memory.size"]
-    assert "unknown property memory.size; known here: dedicated" in failures[0].reason
+    assert "unknown property memory.size; valid properties: dedicated" in failures[0].reason
 
 
-def test_wrong_types_and_missing_properties_are_refused_together() -> None:
+def test_wrong_types_and_missing_properties_are_reported_together() -> None:
     failures = check_properties(
         proxmoxve.VM.inputs, {"vmId": "121", "started": 1, "tags": "talos", "disks": [{"size": True}], "cpu": []}
     )
@@ -178,7 +178,7 @@ def test_unknown_values_fit_every_type() -> None:
     assert check_properties(proxmoxve.POOL.inputs, {}) == [Failure("poolId", "missing required property poolId")]
 
 
-def test_secrets_are_marked_where_the_schema_says_so_and_never_shown() -> None:
+def test_schema_secrets_are_marked_and_hidden_from_repr() -> None:
     marked = mark_secrets(proxmoxve.VM.inputs, {"initialization": {"userAccount": {"username": "a", "password": "b"}}})
     account = marked["initialization"]["userAccount"]
     assert account["username"] == "a"
@@ -192,7 +192,7 @@ def test_secrets_are_marked_where_the_schema_says_so_and_never_shown() -> None:
     [talos.MACHINE_SECRETS, talos.CONFIGURATION_APPLY, talos.BOOTSTRAP, talos.KUBECONFIG, talos.SCHEMATIC],
     ids=lambda s: s.token,
 )
-def test_a_talos_resource_has_the_properties_of_the_real_plugin(read: ResourceSchema) -> None:
+def test_talos_resource_matches_the_real_schema(read: ResourceSchema) -> None:
     schema = json.loads(shared("providers/talos.json").read_text())
     real = schema["resources"][read.token]
     inputs = recorded(schema, real["inputProperties"], real.get("requiredInputs", []))
@@ -201,22 +201,22 @@ def test_a_talos_resource_has_the_properties_of_the_real_plugin(read: ResourceSc
     assert compare(without_generated(flatten(dict(read.outputs))), outputs) == {}
 
 
-def without_generated(found: dict[str, Flags]) -> dict[str, Flags]:
-    """Leave out what the recorded schema only names: the four parts of ``MachineSecrets``."""
+def without_generated(actual: dict[str, Flags]) -> dict[str, Flags]:
+    """Drop the fields of the four parts of ``MachineSecrets``, which the recorded schema only names."""
     return {
-        name: flags for name, flags in found.items() if name.count(".") < 2 or not name.startswith("machineSecrets")
+        name: flags for name, flags in actual.items() if name.count(".") < 2 or not name.startswith("machineSecrets")
     }
 
 
-def test_the_talos_configuration_is_that_of_the_real_plugin() -> None:
+def test_talos_configuration_matches_the_real_schema() -> None:
     schema = json.loads(shared("providers/talos.json").read_text())
     real = recorded(schema, schema["provider"]["inputProperties"], [])
     assert compare(flatten(dict(talos.CONFIGURATION)), real) == {}
 
 
 def test_every_private_part_of_the_machine_secrets_is_marked() -> None:
-    found = flatten(dict(talos.MACHINE_SECRETS.outputs))
-    assert sorted(name for name, (_, _, secret) in found.items() if secret) == [
+    actual = flatten(dict(talos.MACHINE_SECRETS.outputs))
+    assert sorted(name for name, (_, _, secret) in actual.items() if secret) == [
         "clientConfiguration.clientKey",
         "machineSecrets.certs.etcd.key",
         "machineSecrets.certs.k8s.key",

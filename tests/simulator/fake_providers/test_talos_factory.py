@@ -1,4 +1,4 @@
-"""What the Talos stand-in asks of the Image Factory, and what it computes of its addresses."""
+"""The fake Talos provider's calls to the Image Factory."""
 
 import json
 import ssl
@@ -13,24 +13,24 @@ import pytest
 
 from talos_stacks.simulator.authority import issue
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
-from tests.simulator.fake_providers.plugin import Plugin, served
+from tests.simulator.fake_providers.plugin import Plugin, serve
 
 SCHEMATIC = "talos:imageFactory/schematic:Schematic"
-IDENTITY = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+SCHEMATIC_ID = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
 
 @pytest.fixture
 async def plugin() -> AsyncIterator[Plugin]:
-    async with served(Talos()) as plugin:
+    async with serve(Talos()) as plugin:
         yield plugin
 
 
 class Factory(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         text = self.rfile.read(int(self.headers["Content-Length"])).decode()
-        wrong = "nope" in text
-        body = b"unknown key nope\n" if wrong else json.dumps({"id": IDENTITY}).encode()
-        self.send_response(400 if wrong else 201)
+        is_invalid = "nope" in text
+        body = b"unknown key nope\n" if is_invalid else json.dumps({"id": SCHEMATIC_ID}).encode()
+        self.send_response(400 if is_invalid else 201)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -51,7 +51,7 @@ def factory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, Pat
     server.shutdown()
 
 
-async def test_a_schematic_is_registered_at_the_factory_that_ssl_cert_file_trusts(
+async def test_schematic_upload_trusts_only_ssl_cert_file(
     plugin: Plugin, factory: tuple[str, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     url, trusted = factory
@@ -59,14 +59,14 @@ async def test_a_schematic_is_registered_at_the_factory_that_ssl_cert_file_trust
     with pytest.raises(grpc.aio.AioRpcError, match="CERTIFICATE_VERIFY_FAILED"):
         await plugin.create(SCHEMATIC, {"schematic": "customization: {}\n"})
     monkeypatch.setenv("SSL_CERT_FILE", str(trusted))
-    identity, state = await plugin.create(SCHEMATIC, {"schematic": "customization: {}\n"})
-    assert identity == state["id"] == IDENTITY
+    resource_id, state = await plugin.create(SCHEMATIC, {"schematic": "customization: {}\n"})
+    assert resource_id == state["id"] == SCHEMATIC_ID
     with pytest.raises(grpc.aio.AioRpcError, match="HTTP 400: unknown key nope"):
         await plugin.create(SCHEMATIC, {"schematic": "nope: 1\n"})
     with pytest.raises(grpc.aio.AioRpcError, match="it is not YAML"):
         await plugin.create(SCHEMATIC, {"schematic": "a: [\n"})
 
 
-async def test_a_factory_address_that_is_none_is_refused(plugin: Plugin) -> None:
+async def test_invalid_factory_url_is_rejected(plugin: Plugin) -> None:
     with pytest.raises(grpc.aio.AioRpcError, match="imageFactoryUrl must be an https address"):
         await plugin.configure(imageFactoryUrl="factory.talos.dev")

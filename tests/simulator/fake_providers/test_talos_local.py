@@ -1,4 +1,4 @@
-"""What the Talos stand-in does without a machine: secrets and configurations."""
+"""The fake Talos provider's operations that need no node."""
 
 from collections.abc import AsyncIterator
 from datetime import UTC, datetime, timedelta
@@ -13,14 +13,14 @@ from talos_stacks.machinery import Bundle, KeyPair, client_certificate, generate
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.simulator.fake_providers.talos import bundle
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
-from tests.simulator.fake_providers.plugin import Plugin, served
+from tests.simulator.fake_providers.plugin import Plugin, serve
 
 SECRETS = "talos:machine/secrets:Secrets"
 
 
 @pytest.fixture
 async def plugin() -> AsyncIterator[Plugin]:
-    async with served(Talos()) as plugin:
+    async with serve(Talos()) as plugin:
         yield plugin
 
 
@@ -49,17 +49,15 @@ def secrets_yaml(secrets: Bundle, encryption: str = "secretboxencryptionsecret")
     )
 
 
-async def test_a_secrets_file_is_imported_under_the_one_id_and_version(
-    plugin: Plugin, secrets: Bundle, tmp_path: Path
-) -> None:
+async def test_secrets_file_imports_with_fixed_id_and_version(plugin: Plugin, secrets: Bundle, tmp_path: Path) -> None:
     file = tmp_path / "secrets.yaml"
     file.write_text(secrets_yaml(secrets))
-    answer = await plugin.read(SECRETS, str(file), {})
-    fields = answer.properties.fields
-    assert answer.id == "machine_secrets"
+    response = await plugin.read(SECRETS, str(file), {})
+    fields = response.properties.fields
+    assert response.id == "machine_secrets"
     assert fields["id"].string_value == "machine_secrets"
     assert fields["talosVersion"].string_value == "v1.3"
-    assert answer.inputs.fields["talosVersion"].string_value == "v1.3"
+    assert response.inputs.fields["talosVersion"].string_value == "v1.3"
     file.write_text(secrets_yaml(secrets, "aescbcencryptionsecret"))
     older = await plugin.read(SECRETS, str(file), {})
     assert older.properties.fields["talosVersion"].string_value == "v1.2"
@@ -68,18 +66,18 @@ async def test_a_secrets_file_is_imported_under_the_one_id_and_version(
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "error"),
     [(None, "No such file or directory"), ("secrets: {}", "cluster.id is missing"), ("a: [", "failed to unmarshal")],
 )
-async def test_a_secrets_file_that_is_none_is_refused(
-    plugin: Plugin, tmp_path: Path, text: str | None, told: str
+async def test_missing_or_invalid_secrets_file_is_rejected(
+    plugin: Plugin, tmp_path: Path, text: str | None, error: str
 ) -> None:
     file = tmp_path / "secrets.yaml"
     if text is not None:
         file.write_text(text)
     with pytest.raises(grpc.aio.AioRpcError) as caught:
         await plugin.read(SECRETS, str(file), {})
-    assert told in str(caught.value.details())
+    assert error in str(caught.value.details())
 
 
 async def test_refresh_and_update_keep_the_secrets(plugin: Plugin, secrets: Bundle) -> None:
@@ -98,24 +96,24 @@ async def test_refresh_and_update_keep_the_secrets(plugin: Plugin, secrets: Bund
 
 
 async def test_a_client_certificate_is_renewed_in_its_last_month(plugin: Plugin, secrets: Bundle) -> None:
-    soon = client_certificate(secrets.os, lifetime=timedelta(days=20), now=datetime.now(UTC))
-    identity = bundle.client_configuration(secrets) | {
-        "clientCertificate": bundle.encoded(soon.crt),
-        "clientKey": bundle.encoded(soon.key),
+    expiring = client_certificate(secrets.os, lifetime=timedelta(days=20), now=datetime.now(UTC))
+    credentials = bundle.client_configuration(secrets) | {
+        "clientCertificate": bundle.encoded(expiring.crt),
+        "clientKey": bundle.encoded(expiring.key),
     }
     state = {
         "talosVersion": "v1.13",
         "machineSecrets": to_properties(secrets),
-        "clientConfiguration": identity,
+        "clientConfiguration": credentials,
     }
-    answer = await plugin.diff(SECRETS, state, {"talosVersion": "v1.13"})
-    assert (list(answer.diffs), list(answer.replaces)) == (["clientConfiguration"], [])
+    response = await plugin.diff(SECRETS, state, {"talosVersion": "v1.13"})
+    assert (list(response.diffs), list(response.replaces)) == (["clientConfiguration"], [])
     changed = await plugin.update(SECRETS, "machine_secrets", state, {"talosVersion": "v1.13"})
-    assert changed["clientConfiguration"]["clientCertificate"] != identity["clientCertificate"]
-    assert changed["clientConfiguration"]["caCertificate"] == identity["caCertificate"]
+    assert changed["clientConfiguration"]["clientCertificate"] != credentials["clientCertificate"]
+    assert changed["clientConfiguration"]["caCertificate"] == credentials["caCertificate"]
 
 
-async def test_functions_are_not_simulated_and_say_so(plugin: Plugin) -> None:
+async def test_provider_functions_are_not_simulated(plugin: Plugin) -> None:
     token = "talos:imageFactory/getExtensionsVersions:getExtensionsVersions"
-    with pytest.raises(grpc.aio.AioRpcError, match="getExtensionsVersions is not simulated here"):
+    with pytest.raises(grpc.aio.AioRpcError, match="getExtensionsVersions is not simulated"):
         await plugin.stub.Invoke(proto.InvokeRequest(tok=token))

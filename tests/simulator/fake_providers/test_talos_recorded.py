@@ -1,4 +1,4 @@
-"""The stand-in answers each call that was recorded from the real Talos plugin as the real one did."""
+"""The fake Talos provider responds to each recorded call as the real plugin did."""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -12,14 +12,20 @@ from talos_stacks.machinery import kubeconfig
 from talos_stacks.simulator.fake_providers.talos import connect
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
 from talos_stacks.simulator.fake_providers.values import encode
-from tests.simulator.fake_providers.plugin import Plugin, served, urn
-from tests.simulator.fake_providers.recording import is_like, real, recorded, secrets, shown
+from tests.simulator.fake_providers.plugin import Plugin, serve, urn
+from tests.simulator.fake_providers.recording import (
+    as_recorded,
+    fill_placeholders,
+    matches_recording,
+    recorded,
+    secrets,
+)
 
 SECRETS, APPLY = "talos:machine/secrets:Secrets", "talos:machine/configurationApply:ConfigurationApply"
 BOOTSTRAP, KUBECONFIG = "talos:machine/bootstrap:Bootstrap", "talos:cluster/kubeconfig:Kubeconfig"
 SCHEMATIC = "talos:imageFactory/schematic:Schematic"
 
-#: Recorded calls that only say in words what was changed.
+#: The changed inputs for the recorded calls that only describe their change in words.
 CHANGES: dict[tuple[str, str], dict[str, Any]] = {
     (SECRETS, "newer patch version"): {"talosVersion": "v1.13.1"},
     (SECRETS, "older version"): {"talosVersion": "v1.12.0"},
@@ -34,7 +40,7 @@ CHANGES: dict[tuple[str, str], dict[str, Any]] = {
 
 
 class Machine:
-    """Takes everything: what goes over the wire is tested elsewhere."""
+    """A client stub that accepts every call. test_talos_wire.py covers the real calls."""
 
     def __init__(self, *_: Any, **__: Any) -> None:
         pass
@@ -67,34 +73,34 @@ async def plugin(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plugin]:
 
     monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.bootstrap.Client.bootstrap", bootstrap)
     monkeypatch.setattr("talos_stacks.simulator.fake_providers.talos.kubeconfig.Client.kubeconfig", fetch)
-    async with served(Talos()) as plugin:
+    async with serve(Talos()) as plugin:
         yield plugin
 
 
 async def state_of(plugin: Plugin, token: str) -> tuple[dict[str, Any], dict[str, Any]]:
     created = next(item for item in recorded() if item["call"] == "Create" and item["resource"] == token)
-    inputs = real(created["properties"])
+    inputs = fill_placeholders(created["properties"])
     return inputs, (await plugin.create(token, inputs))[1]
 
 
 @pytest.mark.parametrize("index", range(45))
-async def test_a_recorded_call_is_answered_alike(plugin: Plugin, index: int) -> None:
+async def test_recorded_call_gets_the_same_response(plugin: Plugin, index: int) -> None:
     assert len(recorded()) == 45
     item = recorded()[index]
     await REPLAY[item["call"]](plugin, item)
 
 
 async def replay_check(plugin: Plugin, item: dict[str, Any]) -> None:
-    request = proto.CheckRequest(urn=urn(item["resource"]), news=encode(real(item["news"])))
+    request = proto.CheckRequest(urn=urn(item["resource"]), news=encode(fill_placeholders(item["news"])))
     if "error" in item:
         with pytest.raises(grpc.aio.AioRpcError) as caught:
             await plugin.stub.Check(request)
         assert caught.value.details() == item["error"]
         return
-    answer = await plugin.stub.Check(request)
-    assert is_like(shown(answer.inputs), item["inputs"])
-    failures = [{"property": failure.property, "reason": failure.reason} for failure in answer.failures]
-    if "nope" in item["news"]:  # stricter than the real one
+    response = await plugin.stub.Check(request)
+    assert matches_recording(as_recorded(response.inputs), item["inputs"])
+    failures = [{"property": failure.property, "reason": failure.reason} for failure in response.failures]
+    if "nope" in item["news"]:  # the fake is stricter than the real plugin
         assert [failure["property"] for failure in failures] == ["nope"]
     else:
         assert failures == item["failures"]
@@ -103,28 +109,30 @@ async def replay_check(plugin: Plugin, item: dict[str, Any]) -> None:
 async def replay_create(plugin: Plugin, item: dict[str, Any]) -> None:
     preview = item["call"] != "Create"
     request = proto.CreateRequest(
-        urn=urn(item["resource"]), properties=encode(real(item["properties"])), preview=preview
+        urn=urn(item["resource"]), properties=encode(fill_placeholders(item["properties"])), preview=preview
     )
-    answer = await plugin.stub.Create(request)
-    assert answer.id == item["id"]
-    outputs = shown(answer.properties)
+    response = await plugin.stub.Create(request)
+    assert response.id == item["id"]
+    outputs = as_recorded(response.properties)
     assert outputs.keys() == item["outputs"].keys()
-    assert {name: value for name, value in outputs.items() if not is_like(value, item["outputs"][name])} == {}
+    assert {name: value for name, value in outputs.items() if not matches_recording(value, item["outputs"][name])} == {}
 
 
 async def replay_diff(plugin: Plugin, item: dict[str, Any]) -> None:
     inputs, state = await state_of(plugin, item["resource"])
     news = {**inputs, **CHANGES.get((item["resource"], item["what"]), {})}
-    answer = await plugin.diff(item["resource"], state, news)
-    assert proto.DiffResponse.DiffChanges.Name(answer.changes) == item["changes"]
-    assert list(answer.replaces) == item["replaces"]
-    assert sorted(answer.diffs) == item["diffs"]
-    assert not answer.hasDetailedDiff  # of the real one the engine logs an empty one, and shows its own
+    response = await plugin.diff(item["resource"], state, news)
+    assert proto.DiffResponse.DiffChanges.Name(response.changes) == item["changes"]
+    assert list(response.replaces) == item["replaces"]
+    assert sorted(response.diffs) == item["diffs"]
+    assert not response.hasDetailedDiff  # for the real plugin, Pulumi logs an empty one and computes its own
 
 
 async def replay_invoke(plugin: Plugin, item: dict[str, Any]) -> None:
-    with pytest.raises(grpc.aio.AioRpcError, match="is not simulated here"):
-        await plugin.stub.Invoke(proto.InvokeRequest(tok=item["resource"], args=encode(real(item["args"]))))
+    with pytest.raises(grpc.aio.AioRpcError, match="is not simulated"):
+        await plugin.stub.Invoke(
+            proto.InvokeRequest(tok=item["resource"], args=encode(fill_placeholders(item["args"])))
+        )
 
 
 REPLAY = {

@@ -1,4 +1,4 @@
-"""What the Talos stand-in does to machines, over real TLS."""
+"""The fake Talos provider's calls to nodes, over real TLS."""
 
 from collections.abc import AsyncIterator
 from typing import Any
@@ -13,7 +13,7 @@ from talos_stacks.machinery import GenerateArgs, generate_configuration, generat
 from talos_stacks.simulator.fake_providers.talos import bundle, connect
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
 from tests.simulator.fake_providers.machine import Machine, Mode, running
-from tests.simulator.fake_providers.plugin import Plugin, served
+from tests.simulator.fake_providers.plugin import Plugin, serve
 
 APPLY, BOOTSTRAP = "talos:machine/configurationApply:ConfigurationApply", "talos:machine/bootstrap:Bootstrap"
 KUBECONFIG = "talos:cluster/kubeconfig:Kubeconfig"
@@ -23,7 +23,7 @@ KUBECONFIG = "talos:cluster/kubeconfig:Kubeconfig"
 async def plugin(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plugin]:
     monkeypatch.setattr(connect, "_SHORTEST_WAIT", 0.01)
     monkeypatch.setattr(connect, "_LONGEST_WAIT", 0.02)
-    async with served(Talos()) as plugin:
+    async with serve(Talos()) as plugin:
         yield plugin
 
 
@@ -32,21 +32,19 @@ def configuration() -> str:
     return generate_configuration(GenerateArgs("demo", "https://10.5.0.5:6443", "worker", generate_secrets("v1.6")))
 
 
-async def test_a_machine_in_maintenance_mode_is_configured_without_a_certificate(
-    plugin: Plugin, configuration: str
-) -> None:
+async def test_node_in_maintenance_mode_is_configured_without_a_certificate(plugin: Plugin, configuration: str) -> None:
     async with running(Machine(), configured=False) as machine:
         patches = ["machine:\n  install:\n    disk: /dev/vda\n"]
         inputs = machine.inputs(machineConfigurationInput=configuration, configPatches=patches)
-        identity, state = await plugin.create(APPLY, inputs)
-    assert identity == "machine_configuration_apply"
+        resource_id, state = await plugin.create(APPLY, inputs)
+    assert resource_id == "machine_configuration_apply"
     assert machine.calls == ["disks", "apply"]
     assert machine.nodes == ["10.5.0.2", "10.5.0.2"]
     assert machine.requests[1].data.decode() == state["machineConfiguration"]
     assert "disk: /dev/vda" in state["machineConfiguration"]
 
 
-async def test_a_configured_machine_is_asked_again_with_the_certificate(plugin: Plugin, configuration: str) -> None:
+async def test_configured_node_is_called_with_the_certificate(plugin: Plugin, configuration: str) -> None:
     async with running(Machine(), configured=True) as machine:
         inputs = machine.inputs(machineConfigurationInput=configuration, applyMode="no_reboot")
         await plugin.create(APPLY, inputs)
@@ -54,7 +52,7 @@ async def test_a_configured_machine_is_asked_again_with_the_certificate(plugin: 
     assert machine.requests[0].mode == Mode.NO_REBOOT
 
 
-async def test_everything_but_an_invalid_argument_is_tried_again(plugin: Plugin, configuration: str) -> None:
+async def test_unavailable_node_is_retried(plugin: Plugin, configuration: str) -> None:
     def fail(call: str, times: int) -> None:
         if call == "apply" and times < 4:
             raise GRPCError(Status.UNAVAILABLE, "apid is not ready")
@@ -64,7 +62,7 @@ async def test_everything_but_an_invalid_argument_is_tried_again(plugin: Plugin,
     assert machine.calls == ["apply"] * 4
 
 
-async def test_a_configuration_that_the_machine_refuses_fails_at_once(plugin: Plugin, configuration: str) -> None:
+async def test_config_rejected_by_the_node_fails_immediately(plugin: Plugin, configuration: str) -> None:
     def fail(call: str, times: int) -> None:
         if call == "apply":
             raise GRPCError(Status.INVALID_ARGUMENT, "unknown keys found during decoding")
@@ -75,9 +73,7 @@ async def test_a_configuration_that_the_machine_refuses_fails_at_once(plugin: Pl
     assert machine.calls.count("apply") == 1
 
 
-async def test_a_time_limit_for_some_operations_alone_breaks_the_state_as_it_does_in_the_plugin(
-    plugin: Plugin, configuration: str
-) -> None:
+async def test_partial_timeouts_break_the_state_like_the_real_plugin(plugin: Plugin, configuration: str) -> None:
     async with running(Machine(), configured=True) as machine:
         inputs = machine.inputs(machineConfigurationInput=configuration, timeouts={"create": "30s", "update": "30s"})
         with pytest.raises(grpc.aio.AioRpcError, match="recovered raw state does not byte-for-byte match"):
@@ -89,7 +85,7 @@ async def test_a_time_limit_for_some_operations_alone_breaks_the_state_as_it_doe
 
 
 @pytest.mark.parametrize(("needs", "mode"), [(Mode.NO_REBOOT, Mode.AUTO), (Mode.REBOOT, Mode.STAGED)])
-async def test_staged_if_needing_reboot_asks_in_a_dry_run(
+async def test_staged_if_needing_reboot_does_a_dry_run(
     plugin: Plugin, configuration: str, needs: Any, mode: Any
 ) -> None:
     async with running(Machine(mode=needs), configured=True) as machine:
@@ -100,10 +96,11 @@ async def test_staged_if_needing_reboot_asks_in_a_dry_run(
     assert bool(plugin.warnings) == (mode == Mode.STAGED)
 
 
-async def test_a_preview_of_staged_if_needing_reboot_lives_without_the_machine(
-    plugin: Plugin, configuration: str
+async def test_staged_if_needing_reboot_previews_without_the_node(
+    plugin: Plugin, configuration: str, closed_port: int
 ) -> None:
-    inputs = Machine(port=1).inputs(machineConfigurationInput=configuration, applyMode="staged_if_needing_reboot")
+    machine = Machine(port=closed_port)
+    inputs = machine.inputs(machineConfigurationInput=configuration, applyMode="staged_if_needing_reboot")
     _, planned = await plugin.create(APPLY, inputs, preview=True)
     assert planned["resolvedApplyMode"] == "auto"
     assert "Cannot check reboot requirement" in plugin.warnings[0]
@@ -119,7 +116,7 @@ async def test_write_only_values_reach_the_machine_but_not_the_state(plugin: Plu
     assert len(state["machineConfigurationHash"]) == 64
 
 
-async def test_an_etcd_that_is_already_there_is_retried_until_the_time_is_over(plugin: Plugin) -> None:
+async def test_already_bootstrapped_node_is_retried_until_the_timeout(plugin: Plugin) -> None:
     def fail(call: str, times: int) -> None:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
 
@@ -129,11 +126,11 @@ async def test_an_etcd_that_is_already_there_is_retried_until_the_time_is_over(p
     assert machine.calls.count("bootstrap") > 1
 
 
-async def test_a_bootstrap_can_be_imported_without_a_machine(plugin: Plugin) -> None:
-    answer = await plugin.read(BOOTSTRAP, "anything", {})
-    assert answer.id == "machine_bootstrap"
-    assert dict(answer.inputs.fields).keys() == {"timeouts"}
-    fields = answer.properties.fields
+async def test_bootstrap_imports_without_a_node(plugin: Plugin) -> None:
+    response = await plugin.read(BOOTSTRAP, "anything", {})
+    assert response.id == "machine_bootstrap"
+    assert dict(response.inputs.fields).keys() == {"timeouts"}
+    fields = response.properties.fields
     assert {name for name in fields if fields[name].WhichOneof("kind") == "null_value"} == {
         "clientConfiguration",
         "clientConfigurationWo",
@@ -142,17 +139,17 @@ async def test_a_bootstrap_can_be_imported_without_a_machine(plugin: Plugin) -> 
     }
 
 
-async def test_a_kubeconfig_is_fetched_and_named_after_its_cluster(plugin: Plugin) -> None:
+async def test_kubeconfig_is_fetched_and_named_after_its_cluster(plugin: Plugin) -> None:
     async with running(Machine(), configured=True) as machine:
         inputs = machine.inputs()
-        identity, state = await plugin.create(KUBECONFIG, inputs)
-    assert identity == "lab"
+        resource_id, state = await plugin.create(KUBECONFIG, inputs)
+    assert resource_id == "lab"
     assert state["kubernetesClientConfiguration"].keys() == {"host", "caCertificate", "clientCertificate", "clientKey"}
-    soon = await plugin.diff(KUBECONFIG, state, {**inputs, "certificateRenewalDuration": "900000h"})
-    assert sorted(soon.diffs) == ["certificateRenewalDuration", "kubeconfigRaw", "kubernetesClientConfiguration"]
+    renewal = await plugin.diff(KUBECONFIG, state, {**inputs, "certificateRenewalDuration": "900000h"})
+    assert sorted(renewal.diffs) == ["certificateRenewalDuration", "kubeconfigRaw", "kubernetesClientConfiguration"]
 
 
-async def test_destroy_resets_the_machine_only_where_it_is_asked_for(plugin: Plugin, configuration: str) -> None:
+async def test_destroy_resets_the_node_only_on_request(plugin: Plugin, configuration: str) -> None:
     def fail(call: str, times: int) -> None:
         if call == "version":
             raise GRPCError(Status.UNAVAILABLE, "shutting down")
@@ -168,8 +165,10 @@ async def test_destroy_resets_the_machine_only_where_it_is_asked_for(plugin: Plu
     assert (machine.requests[0].graceful, machine.requests[0].reboot) == (False, True)
 
 
-async def test_credentials_that_are_none_are_named_and_not_shown(plugin: Plugin, configuration: str) -> None:
-    inputs = Machine(port=1).inputs(machineConfigurationInput=configuration)
+async def test_invalid_credentials_are_reported_but_not_shown(
+    plugin: Plugin, configuration: str, closed_port: int
+) -> None:
+    inputs = Machine(port=closed_port).inputs(machineConfigurationInput=configuration)
     inputs["clientConfiguration"]["clientKey"] = "c2VjcmV0"
     with pytest.raises(grpc.aio.AioRpcError) as caught:
         await plugin.create(APPLY, inputs)
@@ -177,7 +176,7 @@ async def test_credentials_that_are_none_are_named_and_not_shown(plugin: Plugin,
     assert "c2VjcmV0" not in str(caught.value.details())
 
 
-def test_an_identity_is_read_from_its_base64_form() -> None:
+def test_credentials_are_decoded_from_base64() -> None:
     credentials = bundle.credentials(Machine().inputs())
     assert isinstance(credentials, Credentials)
     assert credentials.key.startswith(b"-----BEGIN ED25519 PRIVATE KEY")

@@ -1,5 +1,5 @@
-"""A stand-in for the ``openstack`` provider, and the cloud behind it as far as a Talos cluster needs one.
+"""A fake ``openstack`` provider, with the parts of OpenStack that a Talos cluster needs.
 
-Networks, ports, security groups, images, servers, server groups, volumes, load balancers. A server that boots a Talos
-image becomes a simulated machine at the address of its port.
+It has networks, ports, security groups, images, servers, server groups, volumes and load balancers. A server that boots
+a Talos image becomes a simulated machine at its port's address.
 """

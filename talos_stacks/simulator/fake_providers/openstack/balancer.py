@@ -1,11 +1,11 @@
-"""A load balancer as far as it has addresses: the one of the lab itself carries the connections."""
+"""Octavia load balancers. Only their addresses are modeled; the lab's own load balancer carries the traffic."""
 
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Things
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
-from talos_stacks.simulator.fake_providers.openstack.network import take
+from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
@@ -13,71 +13,71 @@ from talos_stacks.simulator.fake_providers.values import Properties
 _NO_REPLACEMENT = frozenset({"adminStateUp", "name", "tags"})
 
 
-class LoadBalancer(Thing):
-    """A load balancer, whose address is on a port of its own with the same id."""
+class LoadBalancer(CloudResource):
+    """A load balancer. Its VIP is on a port with the same id."""
 
     schema, kind = package.BALANCER, "port"
-    needs = (
+    references = (
         ("vipSubnetId", "subnet"),
         ("securityGroupIds.*", "security group"),
     )
     replaced_by = frozenset(package.BALANCER.inputs) - _NO_REPLACEMENT - {"securityGroupIds", "vipQosPolicyId"}
     computed = ("vipPortId",)
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Take the address."""
-        return take(planned["vipAddress"], planned["vipSubnetId"], identity, things)
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Allocate the VIP."""
+        return allocate_address(planned["vipAddress"], planned["vipSubnetId"], resource_id, inventory)
 
-    def outputs(self, identity: str, planned: Properties) -> Properties:
-        """Tell the port."""
-        return {"vipPortId": identity}
+    def outputs(self, resource_id: str, planned: Properties) -> Properties:
+        """Return the id of the VIP's port."""
+        return {"vipPortId": resource_id}
 
 
-class Listener(Thing):
-    """A port that a load balancer listens at."""
+class Listener(CloudResource):
+    """A TCP port of a load balancer."""
 
     schema, kind = package.LISTENER, "listener"
-    needs = (("loadbalancerId", "port"),)
+    references = (("loadbalancerId", "port"),)
     replaced_by = frozenset({"loadbalancerId", "protocol", "protocolPort", "region", "tenantId"})
 
 
-class Pool(Thing):
+class Pool(CloudResource):
     """The servers behind a listener."""
 
     schema, kind = package.POOL, "pool"
-    needs = (
+    references = (
         ("listenerId", "listener"),
         ("loadbalancerId", "port"),
     )
     replaced_by = frozenset({"listenerId", "loadbalancerId", "protocol", "region", "tenantId"})
 
 
-class Monitor(Thing):
-    """How a pool knows which of its members work."""
+class Monitor(CloudResource):
+    """A pool's health monitor."""
 
     schema, kind = package.MONITOR, "monitor"
-    needs = (("poolId", "pool"),)
+    references = (("poolId", "pool"),)
     replaced_by = frozenset({"poolId", "region", "tenantId", "type"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse a question that is asked again before its answer is late."""
-        late = inputs["timeout"] > inputs["delay"]
-        return [Failure("timeout", "timeout: must be no longer than delay")] if late else []
+        """Reject a timeout that is longer than the interval between probes."""
+        is_too_long = inputs["timeout"] > inputs["delay"]
+        return [Failure("timeout", "timeout: must be no longer than delay")] if is_too_long else []
 
 
-class Member(Thing):
-    """A server of a pool."""
+class Member(CloudResource):
+    """A server in a pool."""
 
     schema, kind = package.MEMBER, "member"
-    needs = (
+    references = (
         ("poolId", "pool"),
         ("subnetId", "subnet"),
     )
     replaced_by = frozenset({"address", "poolId", "protocolPort", "region", "subnetId", "tenantId"})
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Refuse a member twice."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Reject a duplicate member."""
         member = [planned[key] for key in ("poolId", "address", "protocolPort")]
-        if any(each.get("member") == member for other, each in things.items() if other != identity):
+        if any(entry.get("member") == member for other_id, entry in inventory.items() if other_id != resource_id):
             raise ProviderError(f"another member on this pool is already using {planned['address']}")
         return {"member": member}

@@ -1,4 +1,4 @@
-"""The pretended OpenStack: who may ask, and where."""
+"""The fake OpenStack cloud: its credentials and region."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -16,21 +16,8 @@ _USER = ("userName", "password", "tenantName")
 _CREDENTIAL = ("applicationCredentialId", "applicationCredentialSecret")
 
 
-def check_configuration(given: Properties) -> list[Failure]:
-    """Return what the real provider refuses, and what would send it elsewhere than the stack says."""
-    if given.get("cloud"):
-        return [Failure("cloud", "cloud: there is no clouds.yaml in the lab")]
-    if not given.get("authUrl"):
-        return [Failure("authUrl", "one of 'auth_url' or 'cloud' must be specified")]
-    whole = [names for names in (_USER, _CREDENTIAL) if all(given.get(name) for name in names)]
-    if len(whole) != 1:
-        reason = "give either an application credential with its secret, or a user with password and project"
-        return [Failure("applicationCredentialId", reason)]
-    return []
-
-
 class Cloud(cloud.Cloud):
-    """One region."""
+    """An OpenStack cloud with one region."""
 
     name = "openstack"
     limits = LIMITS
@@ -39,27 +26,36 @@ class Cloud(cloud.Cloud):
         self,
         machines: Machines,
         store: Store | None = None,
-        named: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.named,
+        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.preexisting,
     ) -> None:
-        """Begin with what the stack file names."""
-        super().__init__(machines, store, named)
+        super().__init__(machines, store, preexisting)
         self.region = ""
 
-    def configure(self, given: Properties) -> None:
-        """Take the configuration; raises ``ProviderError`` for one that nothing can be done with."""
-        if failures := check_configuration(given):
-            raise ProviderError("; ".join(failure.reason for failure in failures))
-        self.region = str(given.get("region") or "")
+    def check_configuration(self, config: Properties) -> list[Failure]:
+        """Reject what the real provider rejects, and ``cloud``, which could override the stack's settings."""
+        if config.get("cloud"):
+            return [Failure("cloud", "cloud: there is no clouds.yaml in the lab")]
+        if not config.get("authUrl"):
+            return [Failure("authUrl", "one of 'auth_url' or 'cloud' must be specified")]
+        complete = [names for names in (_USER, _CREDENTIAL) if all(config.get(name) for name in names)]
+        if len(complete) != 1:
+            reason = "set either an application credential with its secret, or a user with password and project"
+            return [Failure("applicationCredentialId", reason)]
+        return []
 
-    def places(self, schema: ResourceSchema) -> Properties:
+    def configure(self, config: Properties) -> None:
+        """Select the region."""
+        self.region = str(config.get("region") or "")
+
+    def default_location(self, schema: ResourceSchema) -> Properties:
         """Return the region."""
         return {"region": self.region}
 
-    def authorize(self, place: Properties) -> None:
-        """Refuse another region."""
+    def authorize(self, location: Properties) -> None:
+        """Reject any region other than the configured one."""
         if not self.region:
             raise ProviderError("the provider is not configured: its region or credentials are unknown")
-        if place["region"] != self.region:
+        if location["region"] != self.region:
             raise ProviderError(
-                f"no suitable endpoint could be found in the service catalog for region {place['region']}"
+                f"no suitable endpoint could be found in the service catalog for region {location['region']}"
             )

@@ -1,4 +1,4 @@
-"""Images, which the plugin downloads and uploads: only their first bytes travel here."""
+"""Glance images. The real plugin downloads and uploads the whole file; the fake reads only its first bytes."""
 
 import asyncio
 import re
@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers import images
 from talos_stacks.simulator.fake_providers.cloud import Things
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -16,8 +16,8 @@ from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 _FORMATS = ("raw", "qcow2", "iso", "vmdk", "vdi", "ami", "ari", "aki", "vhd")
 
 
-class Image(Thing):
-    """An image; one that a server or a volume was made from is not deleted, as in clouds whose volumes are clones."""
+class Image(CloudResource):
+    """An image. It cannot be deleted while a server or volume uses it, as in clouds whose volumes are clones."""
 
     schema, kind = package.IMAGE, "image"
     replaced_by = frozenset(
@@ -25,32 +25,31 @@ class Image(Thing):
     )
 
     def __init__(self, cloud: Cloud) -> None:
-        """Know nothing of any image yet."""
         super().__init__(cloud)
-        self._facts: dict[str, dict[str, Any]] = {}
+        self._metadata: dict[str, dict[str, Any]] = {}
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse what the provider refuses, and an archive that the cloud would store as it is."""
-        url, found = inputs.get("imageSourceUrl"), []
+        """Reject what the provider rejects, and a compressed file that the cloud would store without unpacking."""
+        url, failures = inputs.get("imageSourceUrl"), []
         if inputs["diskFormat"] not in (UNKNOWN, *_FORMATS):
-            found.append(Failure("diskFormat", f"diskFormat: must be one of {', '.join(_FORMATS)}"))
+            failures.append(Failure("diskFormat", f"diskFormat: must be one of {', '.join(_FORMATS)}"))
         if url is None:
-            found.append(Failure("imageSourceUrl", "imageSourceUrl: the lab knows images with an address"))
+            failures.append(Failure("imageSourceUrl", "imageSourceUrl: the lab only simulates images from a URL"))
         elif url is not UNKNOWN and re.search(r"\.(xz|zst|gz)$", url) and not inputs.get("decompress"):
-            found.append(Failure("imageSourceUrl", "imageSourceUrl: is an archive, which no server boots"))
+            failures.append(Failure("imageSourceUrl", "imageSourceUrl: a server cannot boot a compressed image"))
         if inputs.get("webDownload") and (inputs.get("decompress") or inputs.get("verifyChecksum")):
-            found.append(Failure("webDownload", "webDownload: conflicts with decompress and verifyChecksum"))
-        return found
+            failures.append(Failure("webDownload", "webDownload: conflicts with decompress and verifyChecksum"))
+        return failures
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Look at how the image begins."""
-        url, form = planned["imageSourceUrl"], planned["diskFormat"]
+        """Check the image's format, and read its Talos version and schematic."""
+        url, disk_format = planned["imageSourceUrl"], planned["diskFormat"]
         head, _ = await asyncio.to_thread(images.fetch, url)
-        if not planned.get("decompress") and not images.looks_like(form, head):
-            raise ProviderError(f"{url}: the file does not begin like a {form} image")
-        self._facts[url] = await asyncio.to_thread(images.facts, url)
+        if not planned.get("decompress") and not images.looks_like(disk_format, head):
+            raise ProviderError(f"{url}: the file does not begin like a {disk_format} image")
+        self._metadata[url] = await asyncio.to_thread(images.facts, url)
         return await super().create(planned, inputs)
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Remember what is in it."""
-        return {"facts": self._facts.get(planned["imageSourceUrl"]) or things[identity]["facts"]}
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Store the image's Talos version and schematic."""
+        return {"facts": self._metadata.get(planned["imageSourceUrl"]) or inventory[resource_id]["facts"]}

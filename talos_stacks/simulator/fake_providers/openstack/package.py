@@ -1,14 +1,11 @@
 """The schemas of the simulated part of the ``openstack`` package, read from the installed SDK."""
 
-import json
-from importlib import resources
-
 import pulumi_openstack
 from pulumi_openstack import blockstorage, compute, images, loadbalancer, networking
 
-from talos_stacks.simulator.fake_providers.sdk import resource_schema
+from talos_stacks.simulator.fake_providers.sdk import plugin_version, resource_schema
 
-VERSION: str = json.loads((resources.files(pulumi_openstack) / "pulumi-plugin.json").read_text())["version"]
+VERSION = plugin_version(pulumi_openstack)
 CONFIGURATION = resource_schema(pulumi_openstack.Provider, pulumi_openstack.ProviderArgs).inputs
 NETWORK = resource_schema(networking.Network, networking.NetworkArgs)
 SUBNET = resource_schema(networking.Subnet, networking.SubnetArgs)

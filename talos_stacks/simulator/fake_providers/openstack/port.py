@@ -1,53 +1,53 @@
-"""Ports, and the security groups on them."""
+"""Neutron ports and security groups."""
 
 import ipaddress
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Things
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
-from talos_stacks.simulator.fake_providers.openstack.network import take
+from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
 
 
-class SecGroup(Thing):
-    """A security group; its rules go with it."""
+class SecGroup(CloudResource):
+    """A security group. Its rules do not block its deletion."""
 
     schema, kind = package.SECURITY_GROUP, "security group"
     replaced_by = frozenset({"deleteDefaultRules", "region", "tenantId"})
 
 
-class SecGroupRule(Thing):
+class SecGroupRule(CloudResource):
     """A rule of a security group."""
 
     schema, kind = package.SECURITY_GROUP_RULE, "security group rule"
-    needs = (
+    references = (
         ("securityGroupId", "security group"),
         ("remoteGroupId", "security group"),
     )
-    lets_go = frozenset({"securityGroupId"})
+    weak_references = frozenset({"securityGroupId"})
     replaced_by = frozenset(package.SECURITY_GROUP_RULE.inputs)
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Refuse ports without a protocol, a prefix with host bits, and a rule that is there already."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Reject a port range without TCP or UDP, a prefix of the wrong IP family, and a duplicate rule."""
         prefix = planned.get("remoteIpPrefix")
         if planned.get("portRangeMin") and planned.get("protocol") not in ("tcp", "udp"):
             raise ProviderError("port range is only given with the protocols tcp and udp")
         if prefix and f"IPv{ipaddress.ip_network(prefix).version}" != planned["ethertype"]:
             raise ProviderError(f"conflicting value ethertype {planned['ethertype']} for CIDR {prefix}")
         rule = {name: planned.get(name) for name in sorted(self.schema.inputs)}
-        if any(each.get("rule") == rule for other, each in things.items() if other != identity):
+        if any(entry.get("rule") == rule for other_id, entry in inventory.items() if other_id != resource_id):
             raise ProviderError("security group rule already exists")
         return {"rule": rule}
 
 
-class Port(Thing):
-    """A port with an address of each family of IP at most, which is said: the lab chooses none."""
+class Port(CloudResource):
+    """A port with at most one explicit address per IP family. The lab does not assign addresses."""
 
     schema, kind = package.PORT, "port"
-    needs = (
+    references = (
         ("networkId", "network"),
         ("fixedIps.*.subnetId", "subnet"),
         ("securityGroupIds.*", "security group"),
@@ -56,41 +56,43 @@ class Port(Thing):
     computed = ("macAddress",)
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse groups where none are wanted, and what is not simulated."""
-        found = []
+        """Reject conflicting security group settings, and addresses that are not simulated."""
+        failures = []
         if inputs.get("noSecurityGroups") and inputs.get("securityGroupIds"):
-            found.append(Failure("noSecurityGroups", "noSecurityGroups: conflicts with securityGroupIds"))
-        given = [str(each.get("ipAddress", "")) for each in inputs.get("fixedIps") or ()]
-        if not given or "" in given or len({":" in address for address in given}) < len(given):
-            told = "fixedIps: the lab knows ports with one address of each family, which is given"
-            found.append(Failure("fixedIps", told))
-        return found
+            failures.append(Failure("noSecurityGroups", "noSecurityGroups: conflicts with securityGroupIds"))
+        addresses = [str(item.get("ipAddress", "")) for item in inputs.get("fixedIps") or ()]
+        if not addresses or "" in addresses or len({":" in address for address in addresses}) < len(addresses):
+            reason = "fixedIps: the lab only simulates ports with one explicit address per IP family"
+            failures.append(Failure("fixedIps", reason))
+        return failures
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Take the addresses."""
-        found: dict[str, Any] = {}
-        for fact, fixed in zip(("address", "second"), planned["fixedIps"], strict=False):
-            if planned["networkId"] not in things[fixed["subnetId"]]["uses"]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Allocate the addresses."""
+        attributes: dict[str, Any] = {}
+        for attribute, fixed in zip(("address", "second"), planned["fixedIps"], strict=False):
+            if planned["networkId"] not in inventory[fixed["subnetId"]]["uses"]:
                 raise ProviderError(f"subnet {fixed['subnetId']} is not of network {planned['networkId']}")
-            found[fact] = take(fixed["ipAddress"], fixed["subnetId"], identity, things)["address"]
-        return found
+            attributes[attribute] = allocate_address(fixed["ipAddress"], fixed["subnetId"], resource_id, inventory)[
+                "address"
+            ]
+        return attributes
 
-    def outputs(self, identity: str, planned: Properties) -> Properties:
-        """Give it a hardware address with OpenStack's prefix."""
-        return {"macAddress": planned["macAddress"] if isinstance(planned["macAddress"], str) else mac(identity)}
+    def outputs(self, resource_id: str, planned: Properties) -> Properties:
+        """Assign a MAC address with OpenStack's prefix."""
+        return {"macAddress": planned["macAddress"] if isinstance(planned["macAddress"], str) else mac(resource_id)}
 
 
-class PortSecGroupAssociate(Thing):
-    """More security groups for a port that somebody else made."""
+class PortSecGroupAssociate(CloudResource):
+    """Additional security groups for a preexisting port."""
 
     schema, kind = package.PORT_GROUPS, "groups of a port"
-    needs = (
+    references = (
         ("portId", "port"),
         ("securityGroupIds.*", "security group"),
     )
     replaced_by = frozenset({"portId", "region"})
 
 
-def mac(identity: str) -> str:
-    """Return the hardware address of a port."""
-    return "fa:16:3e:" + ":".join(identity[at : at + 2] for at in (0, 2, 4))
+def mac(resource_id: str) -> str:
+    """Return a port's MAC address."""
+    return "fa:16:3e:" + ":".join(resource_id[index : index + 2] for index in (0, 2, 4))

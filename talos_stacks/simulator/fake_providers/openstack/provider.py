@@ -1,20 +1,9 @@
-"""The package as the engine sees it."""
+"""The fake ``openstack`` provider and its resource types."""
 
-from talos_stacks.simulator.fake_providers.machines import World
-from talos_stacks.simulator.fake_providers.openstack import (
-    balancer,
-    cloud,
-    image,
-    network,
-    package,
-    port,
-    server,
-    volume,
-)
+from talos_stacks.simulator.fake_providers.cloud_provider import CloudProvider
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
+from talos_stacks.simulator.fake_providers.openstack import balancer, image, network, package, port, server, volume
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
-from talos_stacks.simulator.fake_providers.resource import Provider, by_token
-from talos_stacks.simulator.fake_providers.schema import Failure
-from talos_stacks.simulator.fake_providers.values import Properties
 
 KINDS = (
     *(network.Network, network.Subnet, network.Router, network.RouterInterface, network.FloatingIpAssociate),
@@ -22,25 +11,16 @@ KINDS = (
     *(image.Image, server.ServerGroup, server.Server, volume.Volume, volume.VolumeAttach),
     *(balancer.LoadBalancer, balancer.Listener, balancer.Pool, balancer.Monitor, balancer.Member),
 )
-"""The resources that are simulated."""
+"""The simulated resource types."""
 
 
-class Openstack(Provider):
+class Openstack(CloudProvider):
     """The simulated part of the ``openstack`` package."""
 
     name = "openstack"
     version = package.VERSION
     configuration = package.CONFIGURATION
 
-    def __init__(self, reached: Cloud | None = None) -> None:
-        """Reach a cloud; without one, that of the running lab."""
-        self._cloud = reached or Cloud(World())
-        self.resources = by_token(*(kind(self._cloud) for kind in KINDS))
-
-    def check_configuration(self, given: Properties) -> list[Failure]:
-        """Refuse a configuration that says too little or too much."""
-        return cloud.check_configuration(given)
-
-    async def configure(self, given: Properties) -> None:
-        """Take region and credentials."""
-        self._cloud.configure(given)
+    def __init__(self, cloud: Cloud | None = None) -> None:
+        """``cloud`` defaults to the running lab's."""
+        super().__init__(cloud or Cloud(SimulatorClient()), KINDS)

@@ -1,5 +1,5 @@
-"""A stand-in for the ``proxmoxve`` provider, and the Proxmox VE behind it as far as a Talos cluster needs one.
+"""A fake ``proxmoxve`` provider, with the parts of Proxmox VE that a Talos cluster needs.
 
-Virtual machines (``VmLegacy``), image downloads (``download.File``), pools and PCI mappings. A started virtual machine
-whose disk comes from a Talos image becomes a simulated machine at the address of its cloud-init drive.
+It has VMs (``VmLegacy``), image downloads (``download.File``), pools and PCI mappings. A started VM whose disk comes
+from a Talos image becomes a simulated machine at the address in its cloud-init drive.
 """

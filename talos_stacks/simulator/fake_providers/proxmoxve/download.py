@@ -1,7 +1,7 @@
-"""``download.File``: Proxmox VE fetches an image by itself; only the first bytes travel here.
+"""``download.File``: an image that Proxmox VE downloads. The fake reads only its first bytes.
 
-What is refused is what leaves a virtual machine that cannot boot: an archive that Proxmox VE cannot unpack, a file
-name whose ending its content type does not take, bytes that are not what the name says.
+It rejects what would leave a VM unable to boot: a compression that Proxmox VE cannot unpack, a file extension that the
+content type does not allow, and content that does not match the extension.
 """
 
 import asyncio
@@ -16,12 +16,12 @@ from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _DEFAULTS: Properties = {"overwrite": True, "overwriteUnmanaged": False, "uploadTimeout": 600, "verify": True}
-_ENDINGS = {"iso": (".iso", ".img"), "import": (".qcow2", ".raw", ".vmdk", ".ova"), "vztmpl": (".tar.gz", ".tar.xz")}
+_EXTENSIONS = {"iso": (".iso", ".img"), "import": (".qcow2", ".raw", ".vmdk", ".ova"), "vztmpl": (".tar.gz", ".tar.xz")}
 _DECOMPRESSED = ("gz", "lzo", "zst", "bz2")
 
 
 class File(Resource):
-    """A downloaded file; its id is ``DATASTORE:CONTENT/NAME``."""
+    """A downloaded file. Its id is ``DATASTORE:CONTENT/NAME``."""
 
     replaced_by = frozenset(
         {"contentType", "datastoreId", "nodeName", "url", "checksum", "checksumAlgorithm", "fileName", "size"}
@@ -29,19 +29,19 @@ class File(Resource):
     )
 
     def __init__(self, schema: ResourceSchema, session: Session) -> None:
-        """Stand in for one of the SDK's two names of this resource."""
+        """``schema`` selects one of the SDK's two names for this resource."""
         self.schema = schema
         self._session = session
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse what the provider and Proxmox VE refuse without looking at the file."""
-        found = [Failure(key, reason) for key, reason in _faults(inputs).items()]
+        """Reject what the provider and Proxmox VE reject before downloading the file."""
+        failures = [Failure(key, reason) for key, reason in _input_errors(inputs).items()]
         if ("checksum" in inputs) != ("checksumAlgorithm" in inputs):
-            found.append(Failure("checksum", "checksum and checksumAlgorithm belong together"))
-        return found
+            failures.append(Failure("checksum", "checksum and checksumAlgorithm must be set together"))
+        return failures
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """The name comes from the address; the size is known only afterwards."""
+        """Derive the file name from the URL. The size is computed."""
         url = inputs["url"]
         name = UNKNOWN if url is UNKNOWN else urlsplit(url).path.rsplit("/", 1)[-1]
         kept: Properties = {"size": UNKNOWN}
@@ -50,78 +50,78 @@ class File(Resource):
         return {"fileName": name, **_DEFAULTS, **kept, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Fetch the first bytes, look at them, and remember the file."""
+        """Download and check the first bytes, and add the file to the datastore."""
         self._session.authorize()
-        site.refuse_unfit(planned["nodeName"], planned["datastoreId"], planned["contentType"], "the file")
+        site.check_datastore(planned["nodeName"], planned["datastoreId"], planned["contentType"], "the file")
         head, size = await asyncio.to_thread(
             images.fetch, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
         )
         _check_content(planned, head)
-        facts = await asyncio.to_thread(images.facts, planned["url"])
-        identity = f"{planned['datastoreId']}:{planned['contentType']}/{planned['fileName']}"
-        key = _key(identity, planned)
+        metadata = await asyncio.to_thread(images.facts, planned["url"])
+        resource_id = f"{planned['datastoreId']}:{planned['contentType']}/{planned['fileName']}"
+        key = _key(resource_id, planned)
         with self._session.store.change() as state:
             if key in state["files"] and not planned["overwriteUnmanaged"]:
                 raise ProviderError(
-                    f"file already exists in the datastore: {identity} on {planned['nodeName']}; it was created "
+                    f"file already exists in the datastore: {resource_id} on {planned['nodeName']}; it was created "
                     "outside of this program or is managed by another resource"
                 )
-            state["files"][key] = {**facts, "size": size}
-        return identity, {**planned, "size": size}
+            state["files"][key] = {**metadata, "size": size}
+        return resource_id, {**planned, "size": size}
 
-    async def read(self, identity: str, state: Properties) -> Properties | None:
-        """Tell whether the file is still there."""
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the state if the file still exists."""
         self._session.authorize()
-        known = self._session.store.read()["files"].get(_key(identity, state))
-        return {**state, "size": known["size"]} if known else None
+        file = self._session.store.read()["files"].get(_key(resource_id, state))
+        return {**state, "size": file["size"]} if file else None
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Keep the new settings; nothing is fetched again."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Store the new settings without downloading again."""
         return planned
 
-    async def delete(self, identity: str, state: Properties) -> None:
+    async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the file."""
         self._session.authorize()
         with self._session.store.change() as changed:
-            changed["files"].pop(_key(identity, state), None)
+            changed["files"].pop(_key(resource_id, state), None)
 
 
-def _key(identity: str, file: Properties) -> str:
-    return f"{site.holder(file['nodeName'], file['datastoreId'])}/{identity}"
+def _key(resource_id: str, file: Properties) -> str:
+    return f"{site.storage_scope(file['nodeName'], file['datastoreId'])}/{resource_id}"
 
 
-def _faults(inputs: Properties) -> dict[str, str]:
-    found: dict[str, str] = {}
+def _input_errors(inputs: Properties) -> dict[str, str]:
+    errors: dict[str, str] = {}
     content, url = inputs["contentType"], inputs["url"]
     algorithm = inputs.get("decompressionAlgorithm")
-    if content not in (UNKNOWN, *_ENDINGS):
-        found["contentType"] = f"contentType must be one of iso, vztmpl, import, not {content}"
+    if content not in (UNKNOWN, *_EXTENSIONS):
+        errors["contentType"] = f"contentType must be one of iso, vztmpl, import, not {content}"
     if algorithm not in (None, UNKNOWN, *_DECOMPRESSED):
-        known = ", ".join(_DECOMPRESSED)
-        found["decompressionAlgorithm"] = f"Proxmox VE unpacks {known}, not {algorithm}"
+        supported = ", ".join(_DECOMPRESSED)
+        errors["decompressionAlgorithm"] = f"Proxmox VE unpacks {supported}, not {algorithm}"
     if url is UNKNOWN:
-        return found
+        return errors
     if not re.match(r"https?://", url):
-        found["url"] = "url must be an http or https address"
+        errors["url"] = "url must be an http or https address"
     elif urlsplit(url).path.endswith(".xz"):
-        known = ", ".join(_DECOMPRESSED)
-        found["url"] = f"Proxmox VE cannot unpack .xz (it knows {known}): ask for the qcow2 or raw.zst image"
+        supported = ", ".join(_DECOMPRESSED)
+        errors["url"] = f"Proxmox VE cannot unpack .xz (it supports {supported}); use the qcow2 or raw.zst image"
     name = inputs.get("fileName") or urlsplit(url).path.rsplit("/", 1)[-1]
-    endings = _ENDINGS.get(content, ())
-    if name is not UNKNOWN and endings and not str(name).endswith(endings):
-        found["fileName"] = f"wrong file extension: content type {content} takes {', '.join(endings)}, not {name}"
-    return found
+    extensions = _EXTENSIONS.get(content, ())
+    if name is not UNKNOWN and extensions and not str(name).endswith(extensions):
+        errors["fileName"] = f"wrong file extension: content type {content} takes {', '.join(extensions)}, not {name}"
+    return errors
 
 
 def _check_content(planned: Properties, head: bytes) -> None:
-    packed = images.archive(head)
-    wanted = planned.get("decompressionAlgorithm")
+    compression = images.archive(head)
+    algorithm = planned.get("decompressionAlgorithm")
     name = str(planned["fileName"])
-    if packed != wanted:
-        told = f"decompressionAlgorithm is {wanted}" if wanted else "no decompressionAlgorithm is given"
-        raise ProviderError(f"{name}: the file is {packed or 'not packed'}, but {told}")
-    if packed:
+    if compression != algorithm:
+        setting = f"decompressionAlgorithm is {algorithm}" if algorithm else "no decompressionAlgorithm is given"
+        raise ProviderError(f"{name}: the file is {compression or 'not packed'}, but {setting}")
+    if compression:
         return
-    ending = name.rpartition(".")[2]
-    if not images.looks_like(ending, head):
-        raise ProviderError(f"{name}: the file does not begin like a .{ending} file")
+    extension = name.rpartition(".")[2]
+    if not images.looks_like(extension, head):
+        raise ProviderError(f"{name}: the file does not begin like a .{extension} file")

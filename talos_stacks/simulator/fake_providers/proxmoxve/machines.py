@@ -1,4 +1,4 @@
-"""The hardware that a virtual machine is."""
+"""Describe a Proxmox VM as simulated hardware."""
 
 import ipaddress
 from collections.abc import Mapping
@@ -12,7 +12,7 @@ _GIB = 1024**3
 
 
 def hardware(uuid: str, planned: Properties, image: Mapping[str, Any]) -> dict[str, Any]:
-    """Describe the machine that a virtual machine with this boot image is."""
+    """Return the hardware description of a VM with this boot image."""
     return {
         "uuid": uuid,
         "name": planned["name"],
@@ -27,23 +27,23 @@ def hardware(uuid: str, planned: Properties, image: Mapping[str, Any]) -> dict[s
 
 
 def _address(planned: Properties) -> str:
-    """Return the static IPv4 address of the cloud-init drive; nothing where the lab's DHCP server has it."""
-    given = get(planned, "initialization", "ipConfigs", 0, "ipv4", "address")
-    return "" if given in (None, "dhcp") else str(ipaddress.ip_interface(given).ip)
+    """Return the static IPv4 address in the cloud-init drive, or "" for DHCP."""
+    address = get(planned, "initialization", "ipConfigs", 0, "ipv4", "address")
+    return "" if address in (None, "dhcp") else str(ipaddress.ip_interface(address).ip)
 
 
 def _disks(planned: Properties) -> list[dict[str, Any]]:
     letters: dict[str, int] = {}
-    found = []
-    for disk in sorted(get(planned, "disks", default=[]), key=_place):
+    disks = []
+    for disk in sorted(get(planned, "disks", default=[]), key=_bus_and_slot):
         prefix = _BUS[disk["interface"].rstrip("0123456789")]
         index = letters[prefix] = letters.get(prefix, -1) + 1
         name = prefix + chr(ord("a") + index)
         size = disk.get("size", 8) * _GIB
-        found.append({"name": name, "size": size, "model": "QEMU HARDDISK", "serial": disk.get("serial", "")})
-    return found
+        disks.append({"name": name, "size": size, "model": "QEMU HARDDISK", "serial": disk.get("serial", "")})
+    return disks
 
 
-def _place(disk: Properties) -> tuple[str, int]:
+def _bus_and_slot(disk: Properties) -> tuple[str, int]:
     bus = disk["interface"].rstrip("0123456789")
     return bus, int(disk["interface"][len(bus) :])

@@ -1,15 +1,12 @@
 """The schemas of the simulated part of the ``proxmoxve`` package, read from the installed SDK."""
 
-import json
-from importlib import resources
-
 import pulumi_proxmoxve
 from pulumi_proxmoxve import download
 from pulumi_proxmoxve.hardware import mapping
 
-from talos_stacks.simulator.fake_providers.sdk import NestedSecrets, resource_schema
+from talos_stacks.simulator.fake_providers.sdk import NestedSecrets, plugin_version, resource_schema
 
-#: Fields inside objects that the provider's schema calls secret; the generated SDK does not carry these flags.
+#: The nested fields that the provider's schema marks as secret. The generated SDK lacks these flags.
 SECRETS: NestedSecrets = frozenset(
     {
         ("ProviderSsh", "password"),
@@ -19,7 +16,7 @@ SECRETS: NestedSecrets = frozenset(
     }
 )
 
-VERSION: str = json.loads((resources.files(pulumi_proxmoxve) / "pulumi-plugin.json").read_text())["version"]
+VERSION = plugin_version(pulumi_proxmoxve)
 CONFIGURATION = resource_schema(pulumi_proxmoxve.Provider, pulumi_proxmoxve.ProviderArgs, SECRETS).inputs
 VM = resource_schema(pulumi_proxmoxve.VmLegacy, pulumi_proxmoxve.VmLegacyArgs, SECRETS)
 POOL = resource_schema(pulumi_proxmoxve.PoolLegacy, pulumi_proxmoxve.PoolLegacyArgs, SECRETS)

@@ -1,4 +1,4 @@
-"""``PoolLegacy``: a resource pool. ``hardware.mapping.Pci``: a name for PCI devices, the only way in for API tokens."""
+"""Resource pools (``PoolLegacy``), and PCI mappings, which are the only way for an API token to attach a PCI device."""
 
 import re
 from collections import Counter
@@ -13,28 +13,27 @@ _DEVICE = re.compile(r"[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}")
 
 
 class Pool(Resource):
-    """A pool; its id is its name."""
+    """A resource pool. Its id is its name."""
 
     replaced_by = frozenset({"poolId"})
 
     def __init__(self, schema: ResourceSchema, session: Session) -> None:
-        """Stand in for the SDK's pool."""
         self.schema = schema
         self._session = session
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse a name that Proxmox VE does not take."""
+        """Reject an invalid pool name."""
         pool = inputs["poolId"]
         if pool is UNKNOWN or all(_NAME.fullmatch(part) for part in pool.split("/")):
             return []
         return [Failure("poolId", f"poolId: {pool} is not a pool name")]
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """The members come and go with the virtual machines."""
+        """Keep the members, which the VMs manage."""
         return {"members": (state or {}).get("members", []), **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Make the pool; one of that name must not exist."""
+        """Create the pool, unless its name is taken."""
         self._session.authorize()
         with self._session.store.change() as state:
             if planned["poolId"] in state["pools"]:
@@ -42,49 +41,49 @@ class Pool(Resource):
             state["pools"][planned["poolId"]] = {}
         return planned["poolId"], planned
 
-    async def read(self, identity: str, state: Properties) -> Properties | None:
-        """Tell whether the pool is there."""
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the state if the pool still exists."""
         self._session.authorize()
-        return state if identity in self._session.store.read()["pools"] else None
+        return state if resource_id in self._session.store.read()["pools"] else None
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Keep the comment."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Store the new comment."""
         return planned
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Remove the pool; one with members is refused."""
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Delete the pool, unless it has members."""
         self._session.authorize()
         with self._session.store.change() as changed:
-            members = [vm for vm, facts in changed["vms"].items() if facts.get("pool") == identity]
+            members = [vm for vm, entry in changed["vms"].items() if entry.get("pool") == resource_id]
             if members:
-                raise ProviderError(f"delete pool failed: pool '{identity}' is not empty (VM {', '.join(members)})")
-            changed["pools"].pop(identity, None)
+                raise ProviderError(f"delete pool failed: pool '{resource_id}' is not empty (VM {', '.join(members)})")
+            changed["pools"].pop(resource_id, None)
 
 
 class PciMapping(Resource):
-    """A PCI resource mapping; its id is its name."""
+    """A PCI resource mapping. Its id is its name."""
 
     replaced_by = frozenset({"name"})
 
     def __init__(self, schema: ResourceSchema, session: Session) -> None:
-        """Stand in for one of the SDK's two names of this resource."""
+        """``schema`` selects one of the SDK's two names for this resource."""
         self.schema = schema
         self._session = session
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse a device id that is no vendor:device pair."""
-        found = []
+        """Reject a device id that is not a vendor:device pair."""
+        failures = []
         for index, device in enumerate(inputs["maps"] if isinstance(inputs["maps"], list) else []):
             if device["id"] is not UNKNOWN and not _DEVICE.fullmatch(device["id"]):
-                found.append(Failure(f"maps[{index}].id", f"maps[{index}].id must look like 10de:2684"))
-        return found
+                failures.append(Failure(f"maps[{index}].id", f"maps[{index}].id must look like 10de:2684"))
+        return failures
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Nothing is computed but the default."""
+        """Fill in the default."""
         return {"mediatedDevices": False, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Make the mapping."""
+        """Create the mapping."""
         self._session.authorize()
         name = planned.get("name")
         if not name:
@@ -95,23 +94,23 @@ class PciMapping(Resource):
             state["pci"][name] = {"devices": _devices(planned)}
         return name, planned
 
-    async def read(self, identity: str, state: Properties) -> Properties | None:
-        """Tell whether the mapping is there."""
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the state if the mapping still exists."""
         self._session.authorize()
-        return state if identity in self._session.store.read()["pci"] else None
+        return state if resource_id in self._session.store.read()["pci"] else None
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Change the devices."""
         self._session.authorize()
         with self._session.store.change() as changed:
-            changed["pci"][identity] = {"devices": _devices(planned)}
+            changed["pci"][resource_id] = {"devices": _devices(planned)}
         return planned
 
-    async def delete(self, identity: str, state: Properties) -> None:
+    async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the mapping."""
         self._session.authorize()
         with self._session.store.change() as changed:
-            changed["pci"].pop(identity, None)
+            changed["pci"].pop(resource_id, None)
 
 
 def _devices(planned: Properties) -> dict[str, int]:

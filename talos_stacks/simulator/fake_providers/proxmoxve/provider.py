@@ -1,6 +1,6 @@
-"""The package as the engine sees it."""
+"""The fake ``proxmoxve`` provider and its resource types."""
 
-from talos_stacks.simulator.fake_providers.machines import Machines, World
+from talos_stacks.simulator.fake_providers.machines import Machines, SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import package, session
 from talos_stacks.simulator.fake_providers.proxmoxve.download import File
 from talos_stacks.simulator.fake_providers.proxmoxve.pool import PciMapping, Pool
@@ -20,10 +20,10 @@ class Proxmoxve(Provider):
     configuration = package.CONFIGURATION
 
     def __init__(self, store: Store | None = None, machines: Machines | None = None) -> None:
-        """Keep what is made in ``store`` and boot machines in ``machines``; without them, in the running lab."""
+        """``store`` and ``machines`` default to the running lab's."""
         self._session = Session(store or Store())
         self.resources = by_token(
-            Vm(package.VM, self._session, machines or World()),
+            Vm(package.VM, self._session, machines or SimulatorClient()),
             File(package.FILE, self._session),
             File(package.FILE_LEGACY, self._session),
             Pool(package.POOL, self._session),
@@ -31,10 +31,10 @@ class Proxmoxve(Provider):
             PciMapping(package.PCI_LEGACY, self._session),
         )
 
-    def check_configuration(self, given: Properties) -> list[Failure]:
-        """Refuse a missing endpoint or missing credentials."""
-        return session.check_configuration(given)
+    def check_configuration(self, config: Properties) -> list[Failure]:
+        """Reject a missing endpoint or missing credentials."""
+        return session.check_configuration(config)
 
-    async def configure(self, given: Properties) -> None:
-        """Take endpoint and credentials."""
-        self._session.configure(given)
+    async def configure(self, config: Properties) -> None:
+        """Apply the endpoint and credentials."""
+        self._session.configure(config)

@@ -1,4 +1,4 @@
-"""The provider's configuration: where Proxmox VE is and who is asking, with the refusals of the real provider."""
+"""The provider's endpoint and credentials, validated as the real provider does."""
 
 import hmac
 import os
@@ -22,18 +22,18 @@ _VARIABLES = {
 _NO_CREDENTIALS = "must provide either an API token, or a username and a password for the Proxmox VE API"
 
 
-def with_environment(given: Properties) -> Properties:
-    """Fill what is left out from the environment, as the real provider does."""
-    filled = dict(given)
+def with_environment(config: Properties) -> Properties:
+    """Fill in missing settings from the environment, as the real provider does."""
+    filled = dict(config)
     for name, variable in _VARIABLES.items():
         if not filled.get(name) and os.environ.get(variable):
             filled[name] = os.environ[variable]
     return filled
 
 
-def check_configuration(given: Properties) -> list[Failure]:
-    """Return what the real provider refuses before it talks to anyone."""
-    filled = with_environment(given)
+def check_configuration(config: Properties) -> list[Failure]:
+    """Return the errors that the real provider reports before it connects."""
+    filled = with_environment(config)
     failures = _check_endpoint(filled.get("endpoint"))
     token = filled.get("apiToken")
     if token:
@@ -47,7 +47,7 @@ def check_configuration(given: Properties) -> list[Failure]:
 
 def _check_endpoint(endpoint: Value) -> list[Failure]:
     if not isinstance(endpoint, str) and endpoint is not None:
-        return []  # not known yet
+        return []  # unknown during a preview
     parts = urlsplit(endpoint or "")
     if not endpoint or not parts.hostname:
         reason = "you must specify the endpoint of the Proxmox VE API (valid: https://host:port/)"
@@ -60,7 +60,7 @@ def _check_endpoint(endpoint: Value) -> list[Failure]:
 
 @dataclass
 class Session:
-    """One configured provider. ``with_token``: Proxmox VE trusts tokens with less than the root account."""
+    """A configured provider's connection. Proxmox VE allows an API token less than the root account."""
 
     store: Store
     token: str | None = None
@@ -68,32 +68,32 @@ class Session:
     configured: bool = False
 
     @property
-    def with_token(self) -> bool:
-        """Tell whether calls are made with an API token."""
+    def uses_token(self) -> bool:
+        """Whether calls authenticate with an API token."""
         return self.token is not None
 
-    def configure(self, given: Properties) -> None:
-        """Take the configuration; raises ``ProviderError`` for one that nothing can be done with."""
-        failures = check_configuration(given)
+    def configure(self, config: Properties) -> None:
+        """Apply the configuration. Raises ProviderError if it is invalid."""
+        failures = check_configuration(config)
         if failures:
             raise ProviderError("; ".join(failure.reason for failure in failures))
-        filled = with_environment(given)
+        filled = with_environment(config)
         self.token, self.user = filled.get("apiToken"), filled.get("username")
         self.configured = True
 
     def authorize(self) -> None:
-        """Raise what the API answers to wrong credentials.
+        """Raise the API's error for invalid credentials.
 
-        A token is right when its secret is a UUID, and equal to ``LAB_PROXMOX_TOKEN`` where the lab sets that.
+        A token is valid if its secret is a UUID, and if it equals ``LAB_PROXMOX_TOKEN`` when that is set.
         """
         if not self.configured:
             raise ProviderError("the provider is not configured: its endpoint or credentials are unknown")
         if self.token is None:
             return
-        found = _TOKEN.fullmatch(self.token)
+        match = _TOKEN.fullmatch(self.token)
         expected = os.environ.get("LAB_PROXMOX_TOKEN")
-        wrong = expected is not None and not hmac.compare_digest(expected, self.token)
-        if found is None or wrong or not _is_uuid(found["secret"]):
+        is_wrong = expected is not None and not hmac.compare_digest(expected, self.token)
+        if match is None or is_wrong or not _is_uuid(match["secret"]):
             raise ProviderError("received an HTTP 401 response - Reason: invalid API token value")
 
 

@@ -1,7 +1,7 @@
-"""What there is in the pretended Proxmox VE before anything runs: hosts, datastores, devices behind PCI mappings.
+"""The hosts, datastores and PCI devices that exist in the fake Proxmox VE before any update.
 
-As bare metal has the disks that the stack file lists, Proxmox VE has the hosts, shares and mappings that it names. The
-name of a datastore says of what type it is, and so what it can hold. A description of a real site says all of it.
+By default, everything that the stack file names exists, and a datastore's name implies its type and content types. A
+site description, in the file that LAB_PROXMOX_SITE names, lists them explicitly instead.
 """
 
 import os
@@ -17,93 +17,93 @@ from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.stackfile import StackError, read
 
 DESCRIPTION = "LAB_PROXMOX_SITE"
-"""The variable that names the description."""
-_OF_EVERY_HOST = frozenset({"local", "local-lvm", "local-zfs"})
-"""What the installer of Proxmox VE makes on each host."""
-_NETWORK = frozenset({"nfs", "cifs", "smb", "ceph", "cephfs", "rbd", "iscsi", "glusterfs"})
-"""Types of storage that hosts reach over the network."""
-_BLOCKS = frozenset({"lvm", "zfs", "rbd", "iscsi"})
-"""Types of storage that have no files, and so hold disks of VMs alone."""
+"""The environment variable with the path of the site description."""
+_LOCAL_DATASTORES = frozenset({"local", "local-lvm", "local-zfs"})
+"""The datastores that the Proxmox VE installer creates on each host."""
+_NETWORK_TYPES = frozenset({"nfs", "cifs", "smb", "ceph", "cephfs", "rbd", "iscsi", "glusterfs"})
+"""The network storage types."""
+_BLOCK_TYPES = frozenset({"lvm", "zfs", "rbd", "iscsi"})
+"""The block storage types, which hold VM disks but no files."""
 _FILES = ("import", "iso", "vztmpl")
 _DISKS = "images"
 
 
 @dataclass(frozen=True)
 class Datastore:
-    """What it can hold, on which hosts it is (None: on all), and whether they see the same there."""
+    """A datastore's content types, its hosts (None for all), and whether the hosts share its content."""
 
     content: frozenset[str]
     hosts: frozenset[str] | None
     shared: bool
 
 
-def holder(node: str, datastore: str) -> str:
-    """Return who has what lies in a datastore: the host, or all of them."""
-    found = _datastore(datastore)
-    return "all hosts" if found and found.shared else node
+def storage_scope(node: str, datastore: str) -> str:
+    """Return where a datastore's files are visible: on this host, or on all hosts."""
+    storage = _datastore(datastore)
+    return "all hosts" if storage and storage.shared else node
 
 
-def refuse_unfit(node: str, datastore: str, content: str, what: str) -> None:
-    """Raise what Proxmox VE answers where a host, or a datastore on it, is not there or does not take ``what``."""
-    hosts, found = _described().get("hosts"), _datastore(datastore)
+def check_datastore(node: str, datastore: str, content: str, subject: str) -> None:
+    """Raise Proxmox VE's error for a missing host or datastore, or an unsupported content type for ``subject``."""
+    hosts, storage = _read_description().get("hosts"), _datastore(datastore)
     reason = ""
     if hosts and node not in hosts:
         reason = f"there is no node '{node}' in this cluster, which has {', '.join(hosts)}"
-    elif found is None:
+    elif storage is None:
         reason = f"storage '{datastore}' does not exist"
-    elif found.hosts is not None and node not in found.hosts:
-        reason = f"storage '{datastore}' is not available on node '{node}', but on {', '.join(sorted(found.hosts))}"
-    elif content not in found.content:
-        reason = f"storage '{datastore}' does not take '{content}', but {', '.join(sorted(found.content))}"
+    elif storage.hosts is not None and node not in storage.hosts:
+        reason = f"storage '{datastore}' is not available on node '{node}', but on {', '.join(sorted(storage.hosts))}"
+    elif content not in storage.content:
+        reason = f"storage '{datastore}' does not take '{content}', but {', '.join(sorted(storage.content))}"
     if reason:
-        raise ProviderError(f"received an HTTP 500 response - Reason: {what}: {reason}")
+        raise ProviderError(f"received an HTTP 500 response - Reason: {subject}: {reason}")
 
 
-def refuse_disk(node: str, datastore: str, what: str) -> None:
-    """Raise the same for a disk of a VM."""
-    refuse_unfit(node, datastore, _DISKS, what)
+def check_disk(node: str, datastore: str, subject: str) -> None:
+    """Raise Proxmox VE's error if a datastore cannot hold a VM disk on this host."""
+    check_datastore(node, datastore, _DISKS, subject)
 
 
 def devices(mapping: str) -> Mapping[str, int] | None:
-    """Return how many devices a PCI mapping has on which host; None where nothing says it."""
-    found = _described().get("pciMappings")
-    return None if found is None else (found.get(mapping) or {})
+    """Return a PCI mapping's device count by host, or None if the site description does not list mappings."""
+    mappings = _read_description().get("pciMappings")
+    return None if mappings is None else (mappings.get(mapping) or {})
 
 
 def _datastore(name: str) -> Datastore | None:
-    """Return what is known of a datastore; None for one that a description does not have."""
-    described = _described().get("datastores")
+    """Return a datastore, or None if the site description lists datastores but not this one."""
+    described = _read_description().get("datastores")
     if described is not None:
         if name not in described:
             return None
-        given = described[name]
-        hosts = given.get("hosts")
-        return Datastore(frozenset(given["content"]), frozenset(hosts) if hosts else None, bool(given.get("shared")))
+        entry = described[name]
+        hosts = entry.get("hosts")
+        return Datastore(frozenset(entry["content"]), frozenset(hosts) if hosts else None, bool(entry.get("shared")))
     words = set(re.split(r"[^a-z]+", name.lower()))
     content = {*_FILES, _DISKS}
-    if words & _BLOCKS:
+    if words & _BLOCK_TYPES:
         content = {_DISKS}
     elif name == "local" or "cephfs" in words:
         content = {*_FILES}
-    shared = name not in _OF_EVERY_HOST and bool(words & _NETWORK or name in _named())
+    shared = name not in _LOCAL_DATASTORES and bool(words & _NETWORK_TYPES or name in _declared_shared())
     return Datastore(frozenset(content), None, shared)
 
 
-def _described() -> Mapping[str, Any]:
+def _read_description() -> Mapping[str, Any]:
     path = os.environ.get(DESCRIPTION)
     if not path:
         return {}
     try:
-        found = yaml.safe_load(Path(path).read_text())
+        description = yaml.safe_load(Path(path).read_text())
     except (OSError, yaml.YAMLError):
-        found = None
-    if not isinstance(found, dict):
-        raise ProviderError(f"{DESCRIPTION} is {path!r}, which holds no description of a site: see docs/lab.md")
-    return found
+        description = None
+    if not isinstance(description, dict):
+        raise ProviderError(f"{DESCRIPTION} is {path!r}, which is not a readable site description; see docs/lab.md")
+    return description
 
 
-def _named() -> frozenset[str]:
-    """Return what the stack of this lab calls shared."""
+def _declared_shared() -> frozenset[str]:
+    """Return the datastores that the lab's stack file declares as shared."""
     home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
     if not home or not stack:
         return frozenset()
@@ -111,5 +111,5 @@ def _named() -> frozenset[str]:
         platform = read(stack, Path(home) / stack / "project").cluster.get("platform")
     except StackError:
         return frozenset()
-    named = platform.get("sharedDatastores") if isinstance(platform, dict) else None
-    return frozenset(map(str, named)) if isinstance(named, list) else frozenset()
+    shared = platform.get("sharedDatastores") if isinstance(platform, dict) else None
+    return frozenset(map(str, shared)) if isinstance(shared, list) else frozenset()

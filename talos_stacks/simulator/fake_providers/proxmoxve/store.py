@@ -1,4 +1,4 @@
-"""What the pretended Proxmox VE remembers."""
+"""The state file of the fake Proxmox VE."""
 
 from pathlib import Path
 
@@ -6,8 +6,8 @@ from talos_stacks.simulator.fake_providers import store
 
 
 class Store(store.Store):
-    """Virtual machines by id, files by node and id, pools and PCI mappings by name."""
+    """VMs by id, files by host and id, and pools and PCI mappings by name."""
 
     def __init__(self, path: Path | None = None) -> None:
-        """Use ``path``; without one, the lab's own."""
+        """``path`` defaults to a file in the lab's folder."""
         super().__init__("proxmox", ("vms", "files", "pools", "pci"), path)

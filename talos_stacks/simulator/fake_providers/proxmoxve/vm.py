@@ -1,10 +1,10 @@
-"""``VmLegacy``: a virtual machine; started from a Talos image, it is a machine of the lab."""
+"""``VmLegacy``: a VM. One that starts from a Talos image becomes a simulated machine."""
 
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.difference import changed
 from talos_stacks.simulator.fake_providers.machines import Machines
-from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_facts, vm_rules
+from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_rules, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get, warn
@@ -19,130 +19,131 @@ _DEFAULTS: Properties = {
 }  # fmt: skip
 _COMPUTED = ("vmId", "name", "macAddresses", "ipv4Addresses", "ipv6Addresses", "networkInterfaceNames")
 _ROOT_ONLY = {"kvmArguments": "args", "hookScriptFileId": "hookscript"}
-#: CPU types without x86-64-v2, which Talos needs.
+#: CPU types that lack x86-64-v2, which Talos requires.
 _TOO_OLD = frozenset({"qemu32", "qemu64", "kvm32", "kvm64", "486", "pentium", "pentium2", "pentium3", "athlon"})
 
 
 class Vm(Resource):
-    """A virtual machine; its id is its number."""
+    """A VM. Its id is its VMID."""
 
     def __init__(self, schema: ResourceSchema, session: Session, machines: Machines) -> None:
-        """Stand in for the SDK's virtual machine; ``machines`` is the world."""
         self.schema = schema
         self._session = session
         self._machines = machines
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse what the provider's validators and Proxmox VE refuse."""
+        """Reject what the provider's validators and Proxmox VE reject."""
         return vm_rules.check(inputs)
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Numbers, hardware addresses and what the guest agent tells are known afterwards."""
+        """Fill in defaults. The VMID, MAC addresses and guest agent data are computed."""
         kept = {name: state[name] for name in _COMPUTED if name in state} if state else {}
         return {**_DEFAULTS, **dict.fromkeys(_COMPUTED, UNKNOWN), **kept, **inputs}
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
-        """Name the changes that need another virtual machine."""
+        """Return the changed properties that replace the VM."""
         return vm_changes.replacements(state, planned, changed)
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Make it and, when it is to be started, boot it."""
+        """Create the VM, and boot it if ``started`` is set."""
         self._session.authorize()
-        self._refuse_for_token(planned)
+        self._check_token_permissions(planned)
         with self._session.store.change() as state:
-            number = vm_facts.number(planned, state)
-            made = vm_facts.facts({**planned, "vmId": number})
-            image = vm_facts.boot_image(made, state)
-            vm_facts.refuse_missing(made, number, state)
-            state["vms"][str(number)] = vm_facts.record(made)
+            number = vm_state.allocate_vmid(planned, state)
+            vm = vm_state.with_computed({**planned, "vmId": number})
+            image = vm_state.boot_image(vm, state)
+            vm_state.check_references(vm, number, state)
+            state["vms"][str(number)] = vm_state.store_entry(vm)
         try:
-            if made["started"] and not made["template"]:
-                await self._boot(made, image)
+            if vm["started"] and not vm["template"]:
+                await self._boot(vm, image)
         except ProviderError:
             with self._session.store.change() as state:
                 state["vms"].pop(str(number), None)
             raise
-        return str(number), made
+        return str(number), vm
 
-    async def _boot(self, made: Properties, image: dict[str, Any] | None) -> None:
-        """Make the machine of the lab that a virtual machine is from its first start on."""
-        cpu = get(made, "cpu", "type", default="qemu64")
+    async def _boot(self, vm: Properties, image: dict[str, Any] | None) -> None:
+        """Create the simulated machine when a VM starts for the first time."""
+        cpu = get(vm, "cpu", "type", default="qemu64")
         if image is None:
-            await warn(f"VM {made['name']}: none of its disks comes from a Talos image, so nothing boots in the lab")
+            await warn(f"VM {vm['name']} will not boot in the lab: none of its disks comes from a Talos image")
         elif cpu in _TOO_OLD:
-            await warn(f"VM {made['name']}: Talos halts on CPU type {cpu}, which lacks x86-64-v2: nothing will answer")
+            await warn(f"VM {vm['name']} will be unreachable: Talos halts on CPU type {cpu}, which lacks x86-64-v2")
         else:
-            if vm_facts.waits_in_vain(made, image):
-                made.update(vm_facts.UNSEEN)
-                await warn(f"VM {made['name']}: the guest agent is enabled but not in the image: every wait times out")
-            await self._machines.create(hardware(vm_facts.machine_uuid(made), made, image))
+            if vm_state.lacks_guest_agent(vm, image):
+                vm.update(vm_state.NO_AGENT_DATA)
+                await warn(f"VM {vm['name']}: the guest agent is enabled but not in the image: every wait times out")
+            await self._machines.create(hardware(vm_state.machine_uuid(vm), vm, image))
             with self._session.store.change() as state:
-                state["vms"][str(made["vmId"])]["machine"] = True
+                state["vms"][str(vm["vmId"])]["machine"] = True
 
-    async def read(self, identity: str, state: Properties) -> Properties | None:
-        """Tell whether it is still there, and on which host."""
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the state with the VM's current host, if the VM still exists."""
         self._session.authorize()
-        known = self._session.store.read()["vms"].get(identity)
-        return {**state, "nodeName": known["node"]} if known else None
+        stored = self._session.store.read()["vms"].get(resource_id)
+        return {**state, "nodeName": stored["node"]} if stored else None
 
-    async def adopt(self, identity: str) -> tuple[str, Properties]:
-        """Tell of one that is there; the provider wants to know it as HOST/NUMBER, and finds the host itself."""
+    async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
+        """Import a VM by ``HOST/VMID``. Like the real provider, it ignores HOST and looks up the actual one."""
         self._session.authorize()
-        _, slash, number = identity.partition("/")
+        _, slash, number = resource_id.partition("/")
         if not slash:
-            raise ProviderError(f"unexpected format of ID ({identity}), expected node/id")
-        known = self._session.store.read()["vms"].get(number)
-        if known is None:
+            raise ProviderError(f"unexpected format of ID ({resource_id}), expected node/id")
+        stored = self._session.store.read()["vms"].get(number)
+        if stored is None:
             raise ProviderError(f"VM {number} does not exist")
-        return number, {**_DEFAULTS, **known["has"], "nodeName": known["node"]}
+        return number, {**_DEFAULTS, **stored["has"], "nodeName": stored["node"]}
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Change it; reboot it where the real provider does."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Update the VM, and reboot it if the real provider would."""
         self._session.authorize()
-        self._refuse_for_token(planned)
-        vm_changes.refuse_impossible(state, planned)
-        made = vm_facts.facts(planned)
+        self._check_token_permissions(planned)
+        vm_changes.check_update(state, planned)
+        vm = vm_state.with_computed(planned)
         with self._session.store.change() as store:
-            known = store["vms"].get(identity)
-            if known is None:
-                raise ProviderError(f"VM {identity} does not exist")
-            vm_changes.refuse_elsewhere(identity, known["node"], state["nodeName"])
-            vm_facts.refuse_missing(made, int(identity), store)
-            image = None if known["machine"] or not made["started"] else vm_facts.boot_image(made, store)
-            fixed = {name: known[name] for name in ("uuid", "machine")}
-            store["vms"][identity] = {**vm_facts.record(made), **fixed}
-        await self._switch(state, made, known, image)
-        return made
+            stored = store["vms"].get(resource_id)
+            if stored is None:
+                raise ProviderError(f"VM {resource_id} does not exist")
+            vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
+            vm_state.check_references(vm, int(resource_id), store)
+            image = None if stored["machine"] or not vm["started"] else vm_state.boot_image(vm, store)
+            fixed = {name: stored[name] for name in ("uuid", "machine")}
+            store["vms"][resource_id] = {**vm_state.store_entry(vm), **fixed}
+        await self._apply_power_state(state, vm, stored, image)
+        return vm
 
-    async def _switch(
-        self, state: Properties, made: Properties, known: dict[str, Any], image: dict[str, Any] | None
+    async def _apply_power_state(
+        self, state: Properties, vm: Properties, stored: dict[str, Any], image: dict[str, Any] | None
     ) -> None:
-        """Turn the machine on, off, or off and on again."""
-        reboot = vm_changes.needs_reboot(state, made, changed(state, made))
-        if not known["machine"]:
-            if made["started"]:
-                await self._boot(made, image)
-        elif known["running"] != made["started"]:
-            await self._machines.power(known["uuid"], "on" if made["started"] else "off")
-        elif known["running"] and reboot and made["rebootAfterUpdate"]:
-            await self._machines.power(known["uuid"], "cycle")
-        elif known["running"] and reboot:
-            await warn(f"VM {made['name']}: a reboot is required to apply {', '.join(reboot)}")
+        """Power the machine on or off, or reboot it, as the update requires."""
+        reboot = vm_changes.needs_reboot(state, vm, changed(state, vm))
+        if not stored["machine"]:
+            if vm["started"]:
+                await self._boot(vm, image)
+        elif stored["running"] != vm["started"]:
+            await self._machines.power(stored["uuid"], "on" if vm["started"] else "off")
+        elif stored["running"] and reboot and vm["rebootAfterUpdate"]:
+            await self._machines.power(stored["uuid"], "cycle")
+        elif stored["running"] and reboot:
+            await warn(f"VM {vm['name']}: a reboot is required to apply {', '.join(reboot)}")
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Stop and remove it; a protected one is refused."""
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Delete the VM and its machine, unless the VM is protected."""
         self._session.authorize()
         if state.get("protection") is True:
-            raise ProviderError(f"VM {identity} is protected: can't remove VM {identity} - protection mode enabled")
+            raise ProviderError(
+                f"VM {resource_id} is protected: can't remove VM {resource_id} - protection mode enabled"
+            )
         with self._session.store.change() as store:
-            known = store["vms"].pop(identity, None)
-            if known:
-                vm_changes.refuse_elsewhere(identity, known["node"], state["nodeName"])
-        if known and known["machine"]:
-            await self._machines.delete(known["uuid"])
+            stored = store["vms"].pop(resource_id, None)
+            if stored:
+                vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
+        if stored and stored["machine"]:
+            await self._machines.delete(stored["uuid"])
 
-    def _refuse_for_token(self, planned: Properties) -> None:
-        if not self._session.with_token:
+    def _check_token_permissions(self, planned: Properties) -> None:
+        if not self._session.uses_token:
             return
         for index, device in enumerate(get(planned, "hostpcis", default=[])):
             if device.get("id"):

@@ -1,7 +1,7 @@
-"""Which changes of a virtual machine need another one, which need a reboot, and which it takes while it runs.
+"""Classify changes to a VM: replacement, reboot or live update.
 
-As in the provider: network devices, names, tags and the like are changed live, memory and CPU with a reboot, a disk
-grows while the machine runs.
+As in the real provider, network devices, names and tags change live, and a disk grows live. Memory and CPU changes need
+a reboot.
 """
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
@@ -14,38 +14,38 @@ _LIVE = frozenset(
     | {"ipv6Addresses", "networkInterfaceNames", "timeoutClone", "timeoutCreate", "timeoutMigrate", "timeoutMoveDisk"}
     | {"timeoutReboot", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm"}
 )
-#: Of a disk: what can differ without touching the running machine. An import happens at creation only.
+#: The disk properties that can change without a reboot. ``importFrom`` only matters at creation.
 _LIVE_DISK = frozenset({"size", "importFrom", "pathInDatastore"})
 _CLOUD_INIT_FILES = ("vendorDataFileId", "userDataFileId", "networkDataFileId", "metaDataFileId", "type")
 
 
 def replacements(state: Properties, planned: Properties, changed: list[str]) -> list[str]:
-    """Return the changed properties that need another virtual machine."""
-    found: set[str] = {"vmId", "clone", "amdSev"} & set(changed)
+    """Return the changed properties that replace the VM."""
+    names: set[str] = {"vmId", "clone", "amdSev"} & set(changed)
     if "nodeName" in changed and planned.get("migrate") is not True:
-        found.add("nodeName")
+        names.add("nodeName")
     if any(_differ(state, planned, "initialization", name) for name in _CLOUD_INIT_FILES):
-        found.add("initialization")
+        names.add("initialization")
     if _both_differ(state, planned, "tpmState", "version"):
-        found.add("tpmState")
+        names.add("tpmState")
     if _both_differ(state, planned, "efiDisk", "type"):
-        found.add("efiDisk")
+        names.add("efiDisk")
     before, after = _disks(state), _disks(planned)
     if any(before[name].get("fileId") != after[name].get("fileId") for name in before.keys() & after.keys()):
-        found.add("disks")
-    return [name for name in changed if name in found]
+        names.add("disks")
+    return [name for name in changed if name in names]
 
 
 def needs_reboot(state: Properties, planned: Properties, changed: list[str]) -> list[str]:
-    """Return the changed properties that a running machine takes only with a reboot."""
-    found = [name for name in changed if name not in _LIVE and name != "disks"]
+    """Return the changed properties that take effect only after a reboot."""
+    names = [name for name in changed if name not in _LIVE and name != "disks"]
     if "disks" in changed and _disks_need_reboot(state, planned):
-        found.append("disks")
-    return sorted(found)
+        names.append("disks")
+    return sorted(names)
 
 
-def refuse_impossible(state: Properties, planned: Properties) -> None:
-    """Raise ``ProviderError`` for what Proxmox VE cannot do to an existing virtual machine."""
+def check_update(state: Properties, planned: Properties) -> None:
+    """Raise ProviderError for a change that Proxmox VE cannot make to an existing VM."""
     if state.get("template") is True and planned.get("template") is not True:
         raise ProviderError("cannot convert a template back to a regular VM")
     before, after = _disks(state), _disks(planned)
@@ -55,19 +55,21 @@ def refuse_impossible(state: Properties, planned: Properties) -> None:
             raise ProviderError(f"disk resize failed: {interface} cannot shrink from {old} to {new} GiB")
 
 
-def refuse_elsewhere(identity: str, host: str, known: str) -> None:
-    """Raise what Proxmox VE answers where the provider looks for a virtual machine on the host that it was on."""
-    if host != known:
-        file = f"nodes/{known}/qemu-server/{identity}.conf"
+def check_host(resource_id: str, host: str, state_host: str) -> None:
+    """Raise Proxmox VE's error if the VM has moved to another host than the one in the Pulumi state."""
+    if host != state_host:
+        file = f"nodes/{state_host}/qemu-server/{resource_id}.conf"
         raise ProviderError(f"received an HTTP 500 response - Reason: Configuration file '{file}' does not exist")
 
 
 def _disks_need_reboot(state: Properties, planned: Properties) -> bool:
     before, after = _disks(state), _disks(planned)
-    return before.keys() != after.keys() or any(_fixed(before[name]) != _fixed(after[name]) for name in before)
+    return before.keys() != after.keys() or any(
+        _without_live_keys(before[name]) != _without_live_keys(after[name]) for name in before
+    )
 
 
-def _fixed(disk: Properties) -> Properties:
+def _without_live_keys(disk: Properties) -> Properties:
     return {key: value for key, value in disk.items() if key not in _LIVE_DISK}
 
 

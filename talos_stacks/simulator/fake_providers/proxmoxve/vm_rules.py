@@ -1,6 +1,6 @@
-"""What the provider and Proxmox VE refuse about a virtual machine, and what would leave Talos unable to boot on it.
+"""Validate a VM's inputs: what the provider and Proxmox VE reject, and what would keep Talos from booting.
 
-The allowed values are those of the provider's validators. Everything is said at once, each with its property.
+The allowed values come from the provider's validators. All errors are reported at once, each with its property.
 """
 
 import ipaddress
@@ -66,11 +66,17 @@ _UNIQUE = {("disks", "interface"), ("hostpcis", "device")}
 
 
 def check(inputs: Properties) -> list[Failure]:
-    """Return everything that is wrong with a virtual machine's inputs."""
-    return [*_values(inputs), *_lists(inputs), *_firmware(inputs), *_pci(inputs), *_addresses(inputs)]
+    """Return all errors in a VM's inputs."""
+    return [
+        *_check_values(inputs),
+        *_check_lists(inputs),
+        *_check_firmware(inputs),
+        *_check_pci(inputs),
+        *_check_addresses(inputs),
+    ]
 
 
-def _values(inputs: Properties) -> Iterator[Failure]:
+def _check_values(inputs: Properties) -> Iterator[Failure]:
     for path, allowed in _ONE_OF.items():
         value = get(inputs, *path)
         if value not in (None, UNKNOWN) and value not in allowed:
@@ -88,21 +94,21 @@ def _values(inputs: Properties) -> Iterator[Failure]:
         yield _failure(("cpu", "type"), f"{cpu} is not a CPU type that Proxmox VE knows")
 
 
-def _lists(inputs: Properties) -> Iterator[Failure]:
+def _check_lists(inputs: Properties) -> Iterator[Failure]:
     for (name, key), pattern in _EACH_MATCH.items():
         seen: set[Value] = set()
-        for index, value in _each(inputs, name, key):
+        for index, value in _item_values(inputs, name, key):
             if not pattern.fullmatch(value):
                 yield Failure(f"{name}[{index}].{key}", f"{name}[{index}].{key} is not valid: {value}")
             if (name, key) in _UNIQUE and value in seen:
                 yield Failure(f"{name}[{index}].{key}", f"{name}[{index}].{key}: {value} is used twice")
             seen.add(value)
-    for index, size in _each(inputs, "disks", "size"):
+    for index, size in _item_values(inputs, "disks", "size"):
         if size < 1:
             yield Failure(f"disks[{index}].size", f"disks[{index}].size must be at least 1 (GiB), got {size}")
 
 
-def _firmware(inputs: Properties) -> Iterator[Failure]:
+def _check_firmware(inputs: Properties) -> Iterator[Failure]:
     if inputs.get("bios") == "ovmf" and "efiDisk" not in inputs:
         yield Failure("efiDisk", "bios ovmf without an efiDisk: UEFI variables would not survive a power cycle")
     if "efiDisk" in inputs and inputs.get("bios", "seabios") == "seabios":
@@ -113,7 +119,7 @@ def _firmware(inputs: Properties) -> Iterator[Failure]:
         yield Failure("machine", "machine virt needs the CPU architecture aarch64")
 
 
-def _pci(inputs: Properties) -> Iterator[Failure]:
+def _check_pci(inputs: Properties) -> Iterator[Failure]:
     q35 = inputs.get("machine") is UNKNOWN or str(inputs.get("machine", "")).startswith(("q35", "pc-q35"))
     for index, device in enumerate(_items(inputs, "hostpcis")):
         path = f"hostpcis[{index}]"
@@ -123,7 +129,7 @@ def _pci(inputs: Properties) -> Iterator[Failure]:
             yield Failure(f"{path}.pcie", f"{path}.pcie: q35 machine model is not enabled")
 
 
-def _addresses(inputs: Properties) -> Iterator[Failure]:
+def _check_addresses(inputs: Properties) -> Iterator[Failure]:
     for index, config in enumerate(_items(get(inputs, "initialization", default={}), "ipConfigs")):
         for family in ("ipv4", "ipv6"):
             path = f"initialization.ipConfigs[{index}].{family}"
@@ -131,7 +137,7 @@ def _addresses(inputs: Properties) -> Iterator[Failure]:
             if address not in (None, UNKNOWN, "dhcp", "auto") and not _is_interface(address):
                 yield Failure(f"{path}.address", f"{path}.address must be an address with its prefix, not {address}")
             if gateway is not None and address in (None, "dhcp", "auto"):
-                yield Failure(f"{path}.gateway", f"{path}.gateway needs a static address beside it")
+                yield Failure(f"{path}.gateway", f"{path}.gateway requires a static address")
 
 
 def _is_interface(text: str) -> bool:
@@ -147,7 +153,7 @@ def _items(inputs: Properties, name: str) -> list[Properties]:
     return [item for item in items if isinstance(item, dict)] if isinstance(items, list) else []
 
 
-def _each(inputs: Properties, name: str, key: str) -> Iterator[tuple[int, Value]]:
+def _item_values(inputs: Properties, name: str, key: str) -> Iterator[tuple[int, Value]]:
     for index, item in enumerate(_items(inputs, name)):
         value = item.get(key)
         if value not in (None, UNKNOWN):

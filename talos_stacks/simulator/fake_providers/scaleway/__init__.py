@@ -1,5 +1,5 @@
-"""A stand-in for the ``scaleway`` provider, and the cloud behind it as far as a Talos cluster needs one.
+"""A fake ``scaleway`` provider, with the parts of Scaleway that a Talos cluster and its foundation need.
 
-A private network with its gateway, reserved addresses, images imported from object storage, Instances, volumes, a load
-balancer. An Instance that boots a Talos image becomes a simulated machine when it gets a network card.
+It has private networks, gateways, reserved addresses, images imported from object storage, Instances, volumes and load
+balancers. An Instance that boots a Talos image becomes a simulated machine when it gets a private NIC.
 """

@@ -1,10 +1,10 @@
-"""A load balancer: where it listens and leads to is remembered, and the lab's world carries the connections."""
+"""Load balancers. The inventory has their frontends and backends, and the simulator carries the traffic."""
 
 import re
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Things
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.network import attach
@@ -12,61 +12,60 @@ from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 
-class LoadBalancer(Thing):
+class LoadBalancer(CloudResource):
     """A load balancer in a private network."""
 
     schema, kind = package.BALANCER, "load balancer"
-    needs = (
+    references = (
         ("privateNetworks.*.privateNetworkId", "private network"),
         ("privateNetworks.*.ipamIds", "address"),
     )
     replaced_by = frozenset({"assignFlexibleIp", "projectId", "zone"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse one that anybody reaches: that is the default."""
+        """Reject a public load balancer, which is the provider's default."""
         public = inputs.get("assignFlexibleIp", True) or inputs.get("ipIds") or inputs.get("ipId")
-        return (
-            [Failure("assignFlexibleIp", "assignFlexibleIp: the lab knows private ones; say false")] if public else []
-        )
+        reason = "assignFlexibleIp: the lab only simulates private load balancers; set it to false"
+        return [Failure("assignFlexibleIp", reason)] if public else []
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Take the address."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Attach the reserved address."""
         network, address = (get(planned, "privateNetworks", 0, key) for key in ("privateNetworkId", "ipamIds"))
-        return {"address": attach(address, network, identity, things)}
+        return {"address": attach(address, network, resource_id, inventory)}
 
 
-class Backend(Thing):
-    """The servers behind a load balancer, and how it knows which of them work."""
+class Backend(CloudResource):
+    """The servers behind a load balancer, with their health check."""
 
     schema, kind = package.BACKEND, "backend"
-    needs = (("lbId", "load balancer"),)
+    references = (("lbId", "load balancer"),)
     replaced_by = frozenset({"lbId"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse times without a unit."""
-        times = [each for each in inputs if each.startswith(("timeout", "healthCheckDelay", "healthCheckTimeout"))]
-        wrong = [
-            each
-            for each in times
-            if inputs[each] is not UNKNOWN and not re.fullmatch(r"(\d+(ms|s|m|h))+", inputs[each])
+        """Reject durations without a unit."""
+        durations = [key for key in inputs if key.startswith(("timeout", "healthCheckDelay", "healthCheckTimeout"))]
+        invalid = [
+            key
+            for key in durations
+            if inputs[key] is not UNKNOWN and not re.fullmatch(r"(\d+(ms|s|m|h))+", inputs[key])
         ]
-        return [Failure(each, f"{each}: is no duration, such as 5s") for each in wrong]
+        return [Failure(key, f"{key}: expected a duration such as 5s") for key in invalid]
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Remember where connections go."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Store the servers and their port."""
         return {"servers": planned.get("serverIps") or [], "port": planned["forwardPort"]}
 
 
-class Frontend(Thing):
-    """A port that a load balancer listens at."""
+class Frontend(CloudResource):
+    """A TCP port of a load balancer."""
 
     schema, kind = package.FRONTEND, "frontend"
-    needs = (
+    references = (
         ("lbId", "load balancer"),
         ("backendId", "backend"),
     )
     replaced_by = frozenset({"backendId", "lbId"})
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Remember the port."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Store the port."""
         return {"port": planned["inboundPort"]}

@@ -1,4 +1,4 @@
-"""The pretended Scaleway: who may ask, and where things are made."""
+"""The fake Scaleway cloud: its credentials, project, region and zone."""
 
 import re
 import uuid
@@ -16,7 +16,7 @@ from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 LIMITS = "LAB_SCALEWAY_LIMITS"
 _UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_FORMS = {
+_FORMATS = {
     "accessKey": r"SCW[A-Z0-9]{17}",
     "secretKey": _UUID,
     "projectId": _UUID,
@@ -25,20 +25,8 @@ _FORMS = {
 }
 
 
-def check_configuration(given: Properties) -> list[Failure]:
-    """Return what the real provider refuses: it looks at the form of everything, and asks nobody."""
-    found = []
-    for name, form in _FORMS.items():
-        value = given.get(name)
-        if value is None:
-            found.append(Failure(name, f"{name}: is not given, so the shell or a profile decides"))
-        elif value is not UNKNOWN and not re.fullmatch(form, str(value)):
-            found.append(Failure(name, f"{name}: has not the form of one"))
-    return found
-
-
 class Cloud(cloud.Cloud):
-    """One project."""
+    """A Scaleway cloud with one project."""
 
     name = "scaleway"
     limits = LIMITS
@@ -47,35 +35,44 @@ class Cloud(cloud.Cloud):
         self,
         machines: Machines,
         store: Store | None = None,
-        named: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.named,
+        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.preexisting,
         storage: Storage | None = None,
     ) -> None:
-        """Begin with what the stack file names; ``storage`` is the lab's own unless another is given."""
-        super().__init__(machines, store, named)
-        self._place: Properties = {}
-        self.identified: dict[str, str] = {}
-        """What the API knows the provider by."""
+        """``storage`` defaults to the lab's S3 server."""
+        super().__init__(machines, store, preexisting)
+        self._location: Properties = {}
+        self.auth_headers: dict[str, str] = {}
+        """The headers that authenticate the provider to Scaleway's API."""
         self.storage = storage or S3()
 
-    def configure(self, given: Properties) -> None:
-        """Take the configuration; raises ``ProviderError`` for one that nothing can be done with."""
-        if failures := check_configuration(given):
-            raise ProviderError("; ".join(failure.reason for failure in failures))
-        self._place = {name: given[name] for name in ("projectId", "region", "zone")}
-        self.identified = {"x-auth-token": given["secretKey"]}
-        self.storage.open(f"{given['accessKey']}@{given['projectId']}", given["secretKey"], given["region"])
+    def check_configuration(self, config: Properties) -> list[Failure]:
+        """Check the format of each setting. The real provider does the same, without calling the API."""
+        failures = []
+        for name, pattern in _FORMATS.items():
+            value = config.get(name)
+            if value is None:
+                failures.append(Failure(name, f"{name}: not set, so it would come from the environment or a profile"))
+            elif value is not UNKNOWN and not re.fullmatch(pattern, str(value)):
+                failures.append(Failure(name, f"{name}: invalid format"))
+        return failures
 
-    def places(self, schema: ResourceSchema) -> Properties:
-        """Return project, and zone or region."""
-        return {name: value for name, value in self._place.items() if name in schema.inputs}
+    def configure(self, config: Properties) -> None:
+        """Apply the keys and the default location."""
+        self._location = {name: config[name] for name in ("projectId", "region", "zone")}
+        self.auth_headers = {"x-auth-token": config["secretKey"]}
+        self.storage.open(f"{config['accessKey']}@{config['projectId']}", config["secretKey"], config["region"])
 
-    def authorize(self, place: Properties) -> None:
-        """Refuse another project."""
-        if not self._place:
+    def default_location(self, schema: ResourceSchema) -> Properties:
+        """Return the project, and the zone or region."""
+        return {name: value for name, value in self._location.items() if name in schema.inputs}
+
+    def authorize(self, location: Properties) -> None:
+        """Reject any project other than the configured one."""
+        if not self._location:
             raise ProviderError("the provider is not configured: its keys are unknown")
-        if place.get("projectId", self._place["projectId"]) != self._place["projectId"]:
-            raise ProviderError(f"insufficient permissions in project {place['projectId']}")
+        if location.get("projectId", self._location["projectId"]) != self._location["projectId"]:
+            raise ProviderError(f"insufficient permissions in project {location['projectId']}")
 
-    def identity(self, planned: Properties) -> str:
-        """Return an id with its place before it."""
-        return f"{planned.get('zone') or planned.get('region') or self._place['zone']}/{uuid.uuid4()}"
+    def generate_id(self, planned: Properties) -> str:
+        """Return an id that starts with the resource's zone or region."""
+        return f"{planned.get('zone') or planned.get('region') or self._location['zone']}/{uuid.uuid4()}"

@@ -1,4 +1,4 @@
-"""What is in the project before anything runs: what the stack file names by its id."""
+"""The Scaleway resources that exist before any update: those that the stack file refers to by id."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -6,18 +6,18 @@ from typing import Any
 from talos_stacks.simulator.fake_providers import cloud
 
 
-def named() -> cloud.Things:
-    """Return it by id."""
-    return cloud.named(lambda stack: of(stack.cluster) | below(stack.foundation))
+def preexisting() -> cloud.Things:
+    """Return the preexisting resources of the current lab, by id."""
+    return cloud.preexisting(lambda stack: from_cluster(stack.cluster) | from_foundation(stack.foundation))
 
 
-def of(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return what the topology of a cluster names."""
+def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the resources that a cluster topology refers to, by id."""
     platform, nodes = cluster.get("platform") or {}, (cluster.get("network") or {}).get("nodes")
     zone, gateway = str(platform.get("zone")), platform.get("gateway") or {}
     region = zone.rpartition("-")[0]
     cidr = nodes[0] if isinstance(nodes, list) else nodes
-    return _there(
+    return _with_ids(
         {
             f"{region}/{platform.get('vpc')}": {"kind": "vpc", "name": "vpc"},
             f"{region}/{platform.get('privateNetwork')}": {
@@ -31,14 +31,14 @@ def of(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     )
 
 
-def below(foundation: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Return what a foundation names, each with the ``state`` that it tells of itself."""
+def from_foundation(foundation: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the resources that a foundation refers to, by id. ``state`` has what an import reads."""
     zone = str(foundation.get("zone"))
     region = zone.rpartition("-")[0]
     parts = {key: foundation.get(key) or {} for key in ("network", "gateway", "database", "registry")}
     network, gateway, subnet = parts["network"], parts["gateway"], parts["network"].get("subnet")
     endpoint = {"pnId": f"{region}/{network.get('id')}", "ip": str(subnet).rpartition(".")[0] + ".200", "port": 5432}
-    found: dict[str, dict[str, Any]] = {
+    resources: dict[str, dict[str, Any]] = {
         f"{region}/{network.get('vpc')}": {"kind": "vpc", "name": "vpc"},
         f"{region}/{network.get('id')}": {
             "kind": "private network",
@@ -62,11 +62,11 @@ def below(foundation: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     }
     secrets = [parts["database"].get("password") or {}, *(foundation.get("secrets") or {}).values()]
     for secret in secrets:
-        found[f"{region}/{secret.get('secret', secret.get('id'))}"] = {"kind": "secret", "name": "secret"}
+        resources[f"{region}/{secret.get('secret', secret.get('id'))}"] = {"kind": "secret", "name": "secret"}
     for bucket in (foundation.get("buckets") or {}).values():
-        found[f"{region}/{bucket.get('id')}"] = {"kind": "bucket", "name": bucket.get("id")}
-    return _there(found)
+        resources[f"{region}/{bucket.get('id')}"] = {"kind": "bucket", "name": bucket.get("id")}
+    return _with_ids(resources)
 
 
-def _there(found: dict[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
-    return {identity: thing for identity, thing in found.items() if not identity.endswith("/None")}
+def _with_ids(resources: dict[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
+    return {resource_id: entry for resource_id, entry in resources.items() if not resource_id.endswith("/None")}

@@ -1,9 +1,9 @@
-"""Images: a file in object storage becomes a snapshot, and that an image. What fails on the way fails silently."""
+"""Images. A file in object storage is imported as a snapshot, which becomes an image. A failed import is silent."""
 
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Things
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
@@ -11,83 +11,82 @@ from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
 from talos_stacks.simulator.images import label
 
-_GOOD, _BAD = "available", "error"
+_AVAILABLE, _ERROR = "available", "error"
 
 
-class Bucket(Thing):
-    """A bucket of the lab's object storage."""
+class Bucket(CloudResource):
+    """A bucket in the lab's object storage."""
 
     schema, kind = package.BUCKET, "bucket"
     replaced_by = frozenset({"name", "objectLockEnabled", "projectId", "region"})
     _cloud: Cloud
 
-    def identify(self, planned: Properties) -> str:
-        """Return its name in its region."""
+    def new_id(self, planned: Properties) -> str:
+        """Return ``REGION/NAME``."""
         return f"{planned['region']}/{planned['name']}"
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Make it there."""
-        identity, made = await super().create(planned, inputs)
-        await self._cloud.storage.create(made["name"])
-        return identity, made
+        """Create the bucket on the S3 server too."""
+        resource_id, created = await super().create(planned, inputs)
+        await self._cloud.storage.create(created["name"])
+        return resource_id, created
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Take it away, with what is in it only where that was said."""
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Delete the bucket. One that is not empty needs ``forceDestroy``."""
         await self._cloud.storage.delete(state["name"], force=bool(state.get("forceDestroy")))
-        await super().delete(identity, state)
+        await super().delete(resource_id, state)
 
 
-class Snapshot(Thing):
-    """A snapshot that is imported from a bucket. The provider waits until that is over, and asks no more."""
+class Snapshot(CloudResource):
+    """A snapshot imported from a bucket. The provider waits for the import, but does not check its result."""
 
     schema, kind = package.SNAPSHOT, "snapshot"
     replaced_by = frozenset({"import", "projectId", "zone"})
     _cloud: Cloud
 
     def __init__(self, cloud: Cloud) -> None:
-        """Know nothing of any file yet."""
         super().__init__(cloud)
-        self._facts: dict[tuple[str, str], dict[str, Any]] = {}
+        self._labels: dict[tuple[str, str], dict[str, Any]] = {}
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Want a file: the lab has no snapshots of volumes."""
-        return [] if "import" in inputs else [Failure("import", "import: the lab knows snapshots that are imported")]
+        """Require ``import``, since snapshots of volumes are not simulated."""
+        return [] if "import" in inputs else [Failure("import", "import: the lab only simulates imported snapshots")]
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Look into the file. Where the lab allows no import, that fails, and nobody says so."""
+        """Read the file's label. With the quota ``import=0``, the import fails silently."""
         self._cloud.authorize(planned)
         file = planned["import"]["bucket"], planned["import"]["key"]
-        found = label(await self._cloud.storage.read(*file))
-        self._facts[file] = {} if self._cloud.limit("import") == 0 else found
+        image_label = label(await self._cloud.storage.read(*file))
+        self._labels[file] = {} if self._cloud.limit("import") == 0 else image_label
         return await super().create(planned, inputs)
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Remember what is in it, and whether the import went well."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Store the image's label, which is empty after a failed import."""
         file = planned["import"]["bucket"], planned["import"]["key"]
-        found = self._facts[file] if file in self._facts else things[identity]["facts"]
-        return {"facts": found, "tags": planned.get("tags") or []}
+        image_label = self._labels[file] if file in self._labels else inventory[resource_id]["facts"]
+        return {"facts": image_label, "tags": planned.get("tags") or []}
 
 
-class Image(Thing):
-    """An image of a snapshot, which stays as long."""
+class Image(CloudResource):
+    """An image. Its snapshot cannot be deleted while it exists."""
 
     schema, kind = package.IMAGE, "image"
-    needs = (("rootVolumeId", "snapshot"),)
+    references = (("rootVolumeId", "snapshot"),)
     replaced_by = frozenset({"projectId", "rootVolumeId", "zone"})
     computed = ("state",)
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Take over what is in the snapshot."""
-        return {"facts": things[planned["rootVolumeId"]]["facts"], "tags": planned.get("tags") or []}
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Copy the snapshot's label."""
+        return {"facts": inventory[planned["rootVolumeId"]]["facts"], "tags": planned.get("tags") or []}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """End well whatever the snapshot is: only the state tells."""
-        identity, made = await super().create(planned, inputs)
-        with self._cloud.change() as things:
-            return identity, {**made, "state": _GOOD if things[identity]["facts"] else _BAD}
+        """Succeed even for a broken snapshot. Only the ``state`` output shows the error."""
+        resource_id, created = await super().create(planned, inputs)
+        with self._cloud.change() as inventory:
+            return resource_id, {**created, "state": _AVAILABLE if inventory[resource_id]["facts"] else _ERROR}
 
 
-def bootable(image: dict[str, Any]) -> None:
-    """Raise what Scaleway answers where an Instance is made from an image that is in error."""
+def check_bootable(image: dict[str, Any]) -> None:
+    """Raise Scaleway's error for creating an Instance from an image in the error state."""
     if not image["facts"]:
         raise ProviderError(f"image {image['name']} is not available")

@@ -1,117 +1,117 @@
-"""Private networks, the addresses in them, and their way out."""
+"""VPCs, private networks, reserved addresses and public gateways."""
 
 import ipaddress
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, users
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
 
-_KEPT = (0, 1, -2, -1)
-"""The addresses of a private network that are nobody's."""
+_RESERVED = (0, 1, -2, -1)
+"""The indexes of the addresses that Scaleway reserves in a private network."""
 
 
-class Vpc(Thing):
+class Vpc(CloudResource):
     """A VPC."""
 
     schema, kind = package.VPC, "vpc"
     replaced_by = frozenset({"enableTransitivity", "projectId", "region"})
 
 
-class PrivateNetwork(Thing):
-    """A private network with one subnet of IPv4."""
+class PrivateNetwork(CloudResource):
+    """A private network with one IPv4 subnet."""
 
     schema, kind = package.PRIVATE_NETWORK, "private network"
-    needs = (("vpcId", "vpc"),)
+    references = (("vpcId", "vpc"),)
     replaced_by = frozenset({"ipv4Subnet", "ipv6Subnets", "projectId", "region", "vpcId"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Want a subnet: the lab chooses none."""
-        given = get(inputs, "ipv4Subnet", "subnet")
-        return [] if given else [Failure("ipv4Subnet", "ipv4Subnet: the lab knows networks whose subnet is given")]
+        """Require a subnet, since the lab does not assign one."""
+        subnet = get(inputs, "ipv4Subnet", "subnet")
+        return [] if subnet else [Failure("ipv4Subnet", "ipv4Subnet: the lab needs an explicit subnet")]
 
-    def identify(self, planned: Properties) -> str:
-        """Return an id of its region: a zone is only what the provider took of it before."""
-        return self._cloud.identity({"region": planned["region"]})
+    def new_id(self, planned: Properties) -> str:
+        """Return a regional id. The ``zone`` property is a leftover from earlier provider versions."""
+        return self._cloud.generate_id({"region": planned["region"]})
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Refuse addresses that another network of the VPC has."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Reject a subnet that overlaps another network of the VPC."""
         cidr = ipaddress.ip_network(planned["ipv4Subnet"]["subnet"])
-        for other in users(things, planned["vpcId"], self.kind):
-            if other is not things.get(identity) and cidr.overlaps(ipaddress.ip_network(other["cidr"])):
+        for other in dependents(inventory, planned["vpcId"], self.kind):
+            if other is not inventory.get(resource_id) and cidr.overlaps(ipaddress.ip_network(other["cidr"])):
                 raise ProviderError(f"subnet {cidr} overlaps with that of private network {other['name']}")
         return {"cidr": str(cidr)}
 
 
-class Address(Thing):
-    """An address that is reserved in a private network, for whatever is attached with it."""
+class Address(CloudResource):
+    """An IPAM reservation in a private network."""
 
     schema, kind = package.ADDRESS, "address"
-    needs = (("sources.*.privateNetworkId", "private network"),)
+    references = (("sources.*.privateNetworkId", "private network"),)
     replaced_by = frozenset({"address", "isIpv6", "projectId", "region"})
-    told = ("address", "sources", "tags")
+    importable = ("address", "sources", "tags")
     computed = ("addressCidr",)
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Want an address: the lab chooses none."""
-        return [] if inputs.get("address") else [Failure("address", "address: the lab reserves what is given")]
+        """Require an address, since the lab does not assign one."""
+        return [] if inputs.get("address") else [Failure("address", "address: the lab needs an explicit address")]
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Refuse one that cannot be had, and one that something has."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Reject an address that is outside the subnet, reserved by Scaleway or already booked."""
         address, network = ipaddress.ip_address(planned["address"]), planned["sources"][0]["privateNetworkId"]
-        cidr = ipaddress.ip_network(things[network]["cidr"])
-        if address not in cidr or address in map(cidr.__getitem__, _KEPT):
+        cidr = ipaddress.ip_network(inventory[network]["cidr"])
+        if address not in cidr or address in map(cidr.__getitem__, _RESERVED):
             raise ProviderError(f"address {address} cannot be booked in {cidr}")
-        if str(address) in booked(network, things, identity):
+        if str(address) in booked_addresses(network, inventory, resource_id):
             raise ProviderError(f"address {address} is already booked")
         return {"address": str(address), "network": network, "tags": planned.get("tags") or []}
 
-    def outputs(self, identity: str, planned: Properties) -> Properties:
-        """Tell the address as a network has it."""
+    def outputs(self, resource_id: str, planned: Properties) -> Properties:
+        """Return the address in CIDR notation."""
         return {"addressCidr": f"{planned['address']}/32"}
 
 
-def booked(network: str, things: Things, identity: str) -> set[str]:
-    """Return the addresses of a network that others have."""
+def booked_addresses(network: str, inventory: Things, resource_id: str) -> set[str]:
+    """Return the addresses that other resources have booked in a network."""
     kinds = (Address.kind, "database instance")
-    there = (each for each in users(things, network) if each["kind"] in kinds)
-    return {each["address"] for each in there if each is not things.get(identity)}
+    holders = (entry for entry in dependents(inventory, network) if entry["kind"] in kinds)
+    return {entry["address"] for entry in holders if entry is not inventory.get(resource_id)}
 
 
-def attach(address: str, network: str, identity: str, things: Things) -> str:
-    """Return a reserved address for what is attached to a network; raise where it is another's."""
-    reserved = things[address]
+def attach(address: str, network: str, resource_id: str, inventory: Things) -> str:
+    """Return the IP of a reservation. Raises ProviderError if it is in another network or already attached."""
+    reserved = inventory[address]
     if reserved["network"] != network:
-        raise ProviderError(f"address {reserved['address']} is not of private network {things[network]['name']}")
-    for other in users(things, address):
-        if other is not things.get(identity):
+        raise ProviderError(f"address {reserved['address']} is not of private network {inventory[network]['name']}")
+    for other in dependents(inventory, address):
+        if other is not inventory.get(resource_id):
             raise ProviderError(f"address {reserved['address']} is already attached to {other['kind']} {other['name']}")
     return str(reserved["address"])
 
 
-class PublicGateway(Thing):
+class PublicGateway(CloudResource):
     """A public gateway."""
 
     schema, kind = package.GATEWAY, "public gateway"
-    needs = (("ipId", "public address"),)
+    references = (("ipId", "public address"),)
     replaced_by = frozenset({"ipId", "projectId", "zone"})
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Refuse an address that another gateway has."""
-        for other in users(things, planned.get("ipId", ""), self.kind):
-            if other is not things.get(identity):
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Reject an address that another gateway uses."""
+        for other in dependents(inventory, planned.get("ipId", ""), self.kind):
+            if other is not inventory.get(resource_id):
                 raise ProviderError(f"the address is already attached to gateway {other['name']}")
         return {}
 
 
-class GatewayNetwork(Thing):
-    """A gateway in a private network. Machines get a route through it only where it pushes one."""
+class GatewayNetwork(CloudResource):
+    """A gateway's attachment to a private network. Machines get a default route only if it pushes one."""
 
     schema, kind = package.GATEWAY_NETWORK, "gateway network"
-    needs = (
+    references = (
         ("gatewayId", "public gateway"),
         ("privateNetworkId", "private network"),
         ("ipamConfigs.*.ipamIpId", "address"),
@@ -119,18 +119,20 @@ class GatewayNetwork(Thing):
     replaced_by = frozenset({"gatewayId", "privateNetworkId", "zone"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse what only gateways of before took."""
-        old = [each for each in ("dhcpId", "enableDhcp", "cleanupDhcp", "staticAddress") if each in inputs]
-        return [Failure(each, f"{each}: is of gateways that are no more; use ipamConfigs") for each in old]
+        """Reject the properties of legacy gateways."""
+        legacy = [key for key in ("dhcpId", "enableDhcp", "cleanupDhcp", "staticAddress") if key in inputs]
+        return [Failure(key, f"{key}: only legacy gateways support it; use ipamConfigs") for key in legacy]
 
-    def settle(self, identity: str, planned: Properties, things: Things) -> dict[str, Any]:
-        """Take the address."""
+    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+        """Attach the reserved address."""
         config = get(planned, "ipamConfigs", 0, default={})
         if address := config.get("ipamIpId"):
-            attach(address, planned["privateNetworkId"], identity, things)
+            attach(address, planned["privateNetworkId"], resource_id, inventory)
         return {"routes": bool(config.get("pushDefaultRoute")) and planned.get("enableMasquerade", True)}
 
 
-def has_a_way_out(network: str, things: Things) -> bool:
-    """Tell whether a machine that asks for its address in a network gets a default route."""
-    return things[network].get("routed") or any(each["routes"] for each in users(things, network, GatewayNetwork.kind))
+def has_default_route(network: str, inventory: Things) -> bool:
+    """Return whether DHCP in a private network provides a default route."""
+    return inventory[network].get("routed") or any(
+        entry["routes"] for entry in dependents(inventory, network, GatewayNetwork.kind)
+    )

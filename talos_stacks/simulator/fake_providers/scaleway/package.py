@@ -1,15 +1,12 @@
 """The schemas of the simulated part of the ``scaleway`` package, read from the installed SDK."""
 
-import json
-from importlib import resources
-
 import pulumiverse_scaleway
 from pulumiverse_scaleway import block, databases, instance, ipam, loadbalancers, network, registry, secrets
 from pulumiverse_scaleway import object as storage
 
-from talos_stacks.simulator.fake_providers.sdk import resource_schema
+from talos_stacks.simulator.fake_providers.sdk import plugin_version, resource_schema
 
-VERSION: str = json.loads((resources.files(pulumiverse_scaleway) / "pulumi-plugin.json").read_text())["version"]
+VERSION = plugin_version(pulumiverse_scaleway)
 CONFIGURATION = resource_schema(pulumiverse_scaleway.Provider, pulumiverse_scaleway.ProviderArgs).inputs
 VPC = resource_schema(network.Vpc, network.VpcArgs)
 PRIVATE_NETWORK = resource_schema(network.PrivateNetwork, network.PrivateNetworkArgs)
@@ -23,7 +20,7 @@ VOLUME = resource_schema(block.Volume, block.VolumeArgs)
 IMAGE = resource_schema(instance.Image, instance.ImageArgs)
 PLACEMENT_GROUP = resource_schema(instance.PlacementGroup, instance.PlacementGroupArgs)
 SERVER = resource_schema(instance.Server, instance.ServerArgs)
-NETWORK_CARD = resource_schema(instance.PrivateNic, instance.PrivateNicArgs)
+PRIVATE_NIC = resource_schema(instance.PrivateNic, instance.PrivateNicArgs)
 BALANCER = resource_schema(loadbalancers.LoadBalancer, loadbalancers.LoadBalancerArgs)
 BACKEND = resource_schema(loadbalancers.Backend, loadbalancers.BackendArgs)
 FRONTEND = resource_schema(loadbalancers.Frontend, loadbalancers.FrontendArgs)

@@ -1,4 +1,4 @@
-"""Ports of a gateway that lead into its network, opened over Scaleway's API: the program can do that too."""
+"""Gateway port forwards (PAT rules). They go through the fake Scaleway API, which the program also calls directly."""
 
 import ssl
 from typing import Any
@@ -11,44 +11,48 @@ from talos_stacks.simulator.machine.http import ask
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY
 
 _COMPUTED = ("createdAt", "organizationId", "updatedAt")
-_NAMES = {"publicPort": "public_port", "privateIp": "private_ip", "privatePort": "private_port", "protocol": "protocol"}
+_API_FIELDS = {
+    "publicPort": "public_port",
+    "privateIp": "private_ip",
+    "privatePort": "private_port",
+    "protocol": "protocol",
+}
 
 
 class Port(Resource):
-    """A port that is open as long as it is there."""
+    """A PAT rule. Its port is open for as long as it exists."""
 
     schema = package.PORT
     replaced_by = frozenset({"zone"})
 
     def __init__(self, cloud: Cloud) -> None:
-        """Stand in for the SDK's resource."""
         self._cloud = cloud
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Both protocols are forwarded where none is said."""
+        """Default to forwarding both TCP and UDP."""
         kept = {name: (state or {}).get(name, UNKNOWN) for name in _COMPUTED}
-        return {"protocol": "both", **self._cloud.places(self.schema), **kept, **inputs}
+        return {"protocol": "both", **self._cloud.default_location(self.schema), **kept, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Open it."""
-        rule = {there: planned[here] for here, there in _NAMES.items()}
+        """Open the port."""
+        rule = {field: planned[name] for name, field in _API_FIELDS.items()}
         rule["gateway_id"] = planned["gatewayId"].rpartition("/")[2]
-        made = await self._asked("POST", planned["zone"], "", rule)
-        known = {"createdAt": made["created_at"], "updatedAt": made["created_at"], "organizationId": ""}
-        return f"{planned['zone']}/{made['id']}", {**planned, **known}
+        created = await self._call_api("POST", planned["zone"], "", rule)
+        computed = {"createdAt": created["created_at"], "updatedAt": created["created_at"], "organizationId": ""}
+        return f"{planned['zone']}/{created['id']}", {**planned, **computed}
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Refuse: a port follows from the address behind it, so the program makes another one."""
-        raise ProviderError("the lab changes no port of a gateway")
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Reject updates. The port derives from the target address, so the program creates a new rule instead."""
+        raise ProviderError("the lab does not simulate updating a PAT rule")
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Shut it."""
-        zone, _, rule = identity.partition("/")
-        await self._asked("DELETE", zone, f"/{rule}")
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Close the port."""
+        zone, _, rule = resource_id.partition("/")
+        await self._call_api("DELETE", zone, f"/{rule}")
 
-    async def _asked(self, method: str, zone: str, rule: str, body: Any = None) -> Any:
+    async def _call_api(self, method: str, zone: str, rule: str, body: Any = None) -> Any:
         path, context = f"/vpc-gw/v2/zones/{zone}/pat-rules{rule}", ssl.create_default_context()
-        answer = await ask(SCALEWAY, HTTPS, context, path, method=method, body=body, headers=self._cloud.identified)
-        if answer.status >= 400:
-            raise ProviderError(f"scaleway-sdk-go: {answer.json()['message']}")
-        return answer.json() if answer.body else None
+        response = await ask(SCALEWAY, HTTPS, context, path, method=method, body=body, headers=self._cloud.auth_headers)
+        if response.status >= 400:
+            raise ProviderError(f"scaleway-sdk-go: {response.json()['message']}")
+        return response.json() if response.body else None

@@ -1,17 +1,17 @@
-"""Namespaces of the container registry: no image is in them."""
+"""Container registry namespaces. They hold no images."""
 
-from talos_stacks.simulator.fake_providers.cloud_resource import Thing
+from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.values import Properties
 
 
-class Namespace(Thing):
-    """A namespace, whose name is shared with all of Scaleway."""
+class Namespace(CloudResource):
+    """A registry namespace. At Scaleway, its name is unique across all customers."""
 
     schema, kind = package.NAMESPACE, "registry namespace"
     replaced_by = frozenset({"name", "projectId", "region"})
     computed = ("endpoint",)
 
-    def outputs(self, identity: str, planned: Properties) -> Properties:
-        """Tell where images are pushed to."""
+    def outputs(self, resource_id: str, planned: Properties) -> Properties:
+        """Return the endpoint to push images to."""
         return {"endpoint": f"rg.{planned['region']}.scw.cloud/{planned['name']}"}

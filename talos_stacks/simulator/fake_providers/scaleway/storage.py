@@ -1,4 +1,4 @@
-"""The lab's object storage, which is a real one: buckets, and the beginning of what is in them."""
+"""Client for the lab's object storage, which is a real S3 server."""
 
 import asyncio
 import urllib.error
@@ -9,67 +9,66 @@ from typing import Any, Literal, Protocol
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 _TIMEOUT = 10.0  # seconds
-_FIRST = 4096
-"""Bytes of a file that the lab looks at."""
+_HEAD_SIZE = 4096
+"""How many bytes of an object are read."""
 
 
 class Storage(Protocol):
-    """What the cloud does with buckets."""
+    """The bucket operations that the fake cloud needs."""
 
     def open(self, access_key: str, secret_key: str, region: str) -> None:
-        """Take who asks, and where."""
+        """Set the credentials and the region."""
 
     async def create(self, bucket: str) -> None:
-        """Make a bucket."""
+        """Create a bucket."""
 
     async def delete(self, bucket: str, *, force: bool) -> None:
-        """Take a bucket away; raises ``ProviderError`` for one that is not empty, unless ``force``."""
+        """Delete a bucket. Raises ProviderError if it is not empty, unless ``force`` is set."""
 
     async def read(self, bucket: str, key: str) -> bytes:
-        """Return how a file begins; raises ``ProviderError`` where there is none."""
+        """Return an object's first bytes. Raises ProviderError if it does not exist."""
 
 
 class S3:
-    """The service at the address of Scaleway's, spoken to as the provider does."""
+    """Calls the S3 server at Scaleway's endpoint, as the real provider does."""
 
     def __init__(self) -> None:
-        """Know nobody yet."""
         self._options: dict[str, Any] = {}
         self._keys: dict[str, Any] = {}
 
     def open(self, access_key: str, secret_key: str, region: str) -> None:
-        """Take who asks, and where."""
+        """Set the credentials and the region."""
         self._keys = {"access_key_id": access_key, "secret_access_key": secret_key, "token": None, "expires_at": None}
         self._options = {"endpoint": f"https://s3.{region}.scw.cloud", "region": region}
 
     async def create(self, bucket: str) -> None:
-        """Make a bucket."""
-        await self._asked("PUT", bucket)
+        """Create a bucket."""
+        await self._bucket_request("PUT", bucket)
 
     async def delete(self, bucket: str, *, force: bool) -> None:
-        """Take a bucket away."""
+        """Delete a bucket. Raises ProviderError if it is not empty, unless ``force`` is set."""
         import obstore
 
         store = self._store(bucket)
-        found = [str(each["path"]) for page in obstore.list(store) for each in page]
-        if found and not force:
+        objects = [str(item["path"]) for page in obstore.list(store) for item in page]
+        if objects and not force:
             raise ProviderError(f"bucket {bucket} is not empty")
-        await obstore.delete_async(store, found)
-        await self._asked("DELETE", bucket)
+        await obstore.delete_async(store, objects)
+        await self._bucket_request("DELETE", bucket)
 
     async def read(self, bucket: str, key: str) -> bytes:
-        """Return how a file begins."""
+        """Return an object's first bytes. Raises ProviderError if it does not exist."""
         import obstore
 
         store = self._store(bucket)
         try:
             size = (await obstore.head_async(store, key))["size"]
-            return bytes(await obstore.get_range_async(store, key, start=0, end=min(size, _FIRST)))
+            return bytes(await obstore.get_range_async(store, key, start=0, end=min(size, _HEAD_SIZE)))
         except FileNotFoundError:
             raise ProviderError(f"object {key} was not found in bucket {bucket}") from None
 
-    async def _asked(self, method: Literal["PUT", "DELETE"], bucket: str) -> None:
-        """Ask for a bucket itself, which a library for what is in buckets signs and does not send."""
+    async def _bucket_request(self, method: Literal["PUT", "DELETE"], bucket: str) -> None:
+        """Send a request for the bucket itself. obstore handles only objects, but it can sign the URL."""
         import obstore
 
         url = obstore.sign(self._store(bucket), method, "", timedelta(minutes=1))

@@ -1,3 +1,5 @@
-"""A stand-in for the ``talos`` provider 0.8.1: what it computes, :mod:`machinery` computes; what it does, it does over
-the machine API, in the same order and with the same patience.
+"""A fake of the ``talos`` provider 0.8.1.
+
+It computes secrets and configs with ``talos_stacks.machinery``, and calls the Talos API in the same order and with the
+same retries as the real provider.
 """

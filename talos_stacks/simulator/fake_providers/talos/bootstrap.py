@@ -1,4 +1,4 @@
-"""``Bootstrap``: starts etcd on one control plane, once."""
+"""``Bootstrap``: bootstraps etcd on one control plane node."""
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.simulator.fake_providers.resource import Resource
@@ -7,43 +7,43 @@ from talos_stacks.simulator.fake_providers.talos import bundle, connect, package
 from talos_stacks.simulator.fake_providers.talos.clients import check_clients
 from talos_stacks.simulator.fake_providers.values import Properties
 
-_IDENTITY = "machine_bootstrap"
+_RESOURCE_ID = "machine_bootstrap"
 
 
 class Bootstrap(Resource):
-    """The act of bootstrapping. An etcd that is already there is retried until the time is over, as the provider does.
+    """Bootstraps etcd on creation. Like the real provider, it retries an already bootstrapped node until the timeout.
 
-    Update and delete change the state alone.
+    Update and delete change only the state.
     """
 
     schema = package.BOOTSTRAP
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse none or two identities."""
+        """Require exactly one client configuration."""
         check_clients(inputs)
         return []
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """The endpoint defaults to the node; write-only values do not reach the state."""
+        """Default the endpoint to the node, and keep write-only values out of the state."""
         planned = {name: value for name, value in inputs.items() if not name.endswith("Wo")}
         planned.setdefault("endpoint", inputs["node"])
         return planned
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Ask until the machine takes it; only InvalidArgument ends the tries early."""
+        """Retry the bootstrap until it succeeds or times out. Only InvalidArgument fails immediately."""
         credentials = bundle.credentials(inputs)
-        await connect.persistently(
-            lambda: connect.as_administrator(planned, credentials, Client.bootstrap),
+        await connect.retry(
+            lambda: connect.call_authenticated(planned, credentials, Client.bootstrap),
             connect.timeout_of(planned, "create"),
             "Error bootstrapping node",
         )
-        return _IDENTITY, planned
+        return _RESOURCE_ID, planned
 
-    async def adopt(self, identity: str) -> tuple[str, Properties]:
-        """Import under any id: nothing is asked, and nothing is known."""
+    async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
+        """Import with any id, without contacting the node. All properties are null."""
         names = ("clientConfiguration", "clientConfigurationWo", "endpoint", "node")
-        return _IDENTITY, {**dict.fromkeys(names), "timeouts": {"create": None}}
+        return _RESOURCE_ID, {**dict.fromkeys(names), "timeouts": {"create": None}}
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Keep the new values."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Store the new values."""
         return planned

@@ -1,14 +1,14 @@
-"""The check of ``clientConfiguration`` that ConfigurationApply and Bootstrap share."""
+"""Validation of ``clientConfiguration``, shared by ConfigurationApply and Bootstrap."""
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.values import Properties
 
 
 def check_clients(inputs: Properties) -> None:
-    """Raise ``ProviderError`` unless exactly one of the two forms of the identity is given."""
+    """Raise ProviderError unless exactly one of ``clientConfiguration`` and its write-only variant is set."""
     both = "client_configuration or client_configuration_wo"
-    given = [name for name in ("clientConfiguration", "clientConfigurationWo") if name in inputs]
-    if not given:
+    present = [name for name in ("clientConfiguration", "clientConfigurationWo") if name in inputs]
+    if not present:
         raise ProviderError(f"Missing client configuration: Exactly one of {both} must be set")
-    if len(given) > 1:
+    if len(present) > 1:
         raise ProviderError(f"Conflicting client configuration: Only one of {both} can be set, not both")

@@ -1,4 +1,4 @@
-"""``ConfigurationApply``: gives a machine its configuration."""
+"""``ConfigurationApply``: applies a machine config to a node."""
 
 import asyncio
 import hashlib
@@ -14,96 +14,96 @@ from talos_stacks.simulator.fake_providers.talos import bundle, connect, package
 from talos_stacks.simulator.fake_providers.talos.clients import check_clients
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value, has_unknown
 
-_IDENTITY = "machine_configuration_apply"
+_RESOURCE_ID = "machine_configuration_apply"
 _MODES = ("auto", "reboot", "no_reboot", "staged", "staged_if_needing_reboot")
 _ON_DESTROY: Properties = {"reset": False, "graceful": True, "reboot": False}
 _TIMEOUTS = {"create", "update", "delete"}
-"""The plugin cannot write its state where some of these are given, and not all."""
+"""The real plugin fails to write its state if only some of these timeouts are set."""
 _LIBRARY = (1, 13, 0)
-"""The release of Talos's library inside the plugin, which merges the patches."""
+"""The version of the Talos library in the real plugin, which merges the patches."""
 
 
 class ConfigurationApply(Resource):
-    """The configuration of one machine: patches are merged here, the machine checks and keeps the result.
+    """A node's machine config. The provider merges the patches, and the node validates and stores the result.
 
-    Refresh does not look at the machine, and a changed ``node`` is an update.
+    A refresh does not contact the node, and changing ``node`` is an update.
     """
 
     schema = package.CONFIGURATION_APPLY
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Refuse as the provider does: one configuration, one identity, a known mode."""
-        given = [key for key in ("machineConfigurationInput", "machineConfigurationInputWo") if key in inputs]
+        """Require one config, one client configuration and a valid mode, with the real provider's errors."""
+        present = [key for key in ("machineConfigurationInput", "machineConfigurationInputWo") if key in inputs]
         both = "machine_configuration_input or machine_configuration_input_wo"
-        if not given:
+        if not present:
             raise ProviderError(f"Missing machine configuration input: Exactly one of {both} must be set")
-        if len(given) > 1:
+        if len(present) > 1:
             raise ProviderError(f"Conflicting machine configuration input: Only one of {both} can be set, not both")
         check_clients(inputs)
         mode = inputs.get("applyMode")
         if mode in (None, UNKNOWN, *_MODES):
             return []
         allowed = " ".join(f'"{known}"' for known in _MODES)
-        told = f'Attribute apply_mode value must be one of: [{allowed}], got: "{mode}"'
-        return [Failure("", f"Invalid Attribute Value Match. {told}. Examine values at '{name}.applyMode'.")]
+        message = f'Attribute apply_mode value must be one of: [{allowed}], got: "{mode}"'
+        return [Failure("", f"Invalid Attribute Value Match. {message}. Examine values at '{name}.applyMode'.")]
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Merge the patches; write-only values do not reach the state."""
+        """Merge the patches, and keep write-only values out of the state."""
         planned = {name: value for name, value in inputs.items() if not name.endswith("Wo")}
         planned.setdefault("applyMode", "auto")
         planned.setdefault("endpoint", inputs["node"])
         if isinstance(planned.get("onDestroy"), dict):
             planned["onDestroy"] = {**_ON_DESTROY, **planned["onDestroy"]}
-        if has_unknown([planned["node"], planned["endpoint"], _text(inputs), inputs.get("configPatches")]):
+        if has_unknown([planned["node"], planned["endpoint"], _base_config(inputs), inputs.get("configPatches")]):
             unknown = ("machineConfiguration", "machineConfigurationHash", "resolvedApplyMode")
             return {**planned, **dict.fromkeys(unknown, UNKNOWN)}
-        merged = _merged(inputs)
+        merged = _merge_patches(inputs)
         planned["machineConfigurationHash"] = hashlib.sha256(merged.encode()).hexdigest()
         if "machineConfigurationInput" in inputs:
             planned["machineConfiguration"] = merged
-        planned["resolvedApplyMode"] = await _resolved(state, planned, inputs, merged)
+        planned["resolvedApplyMode"] = await _resolve_mode(state, planned, inputs, merged)
         return planned
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Apply for the first time."""
+        """Apply the config."""
         await _apply(planned, inputs, "create")
-        if (given := inputs.get("timeouts")) and set(given) != _TIMEOUTS:
+        if (timeouts := inputs.get("timeouts")) and set(timeouts) != _TIMEOUTS:
             raise ProviderError("recovered raw state does not byte-for-byte match the original raw state")
-        return _IDENTITY, planned
+        return _RESOURCE_ID, planned
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Apply again."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Apply the new config."""
         await _apply(planned, inputs, "update")
         return planned
 
-    async def delete(self, identity: str, state: Properties) -> None:
-        """Leave the machine alone, or reset it where ``onDestroy`` says so."""
+    async def delete(self, resource_id: str, state: Properties) -> None:
+        """Reset the node if ``onDestroy`` requests it."""
         if get(state, "onDestroy", "reset") is True:
             await _reset(state)
 
 
-def _text(inputs: Properties) -> Value:
+def _base_config(inputs: Properties) -> Value:
     return inputs.get("machineConfigurationInputWo", inputs.get("machineConfigurationInput"))
 
 
-def _merged(inputs: Properties) -> str:
-    text: str = _text(inputs)
+def _merge_patches(inputs: Properties) -> str:
+    text: str = _base_config(inputs)
     patches = [patch for patch in inputs.get("configPatches") or [] if patch is not None]
     if not patches:
         return text
     try:
-        read = read_patches(patches, _LIBRARY)
+        parsed = read_patches(patches, _LIBRARY)
     except ConfigError as error:
         raise ProviderError(f"Error loading config patches: {error}") from error
     try:
         documents = list(parse_configuration(text, "1.13.0").documents)
-        return write_documents(apply_patches(documents, read, _LIBRARY), _LIBRARY)
+        return write_documents(apply_patches(documents, parsed, _LIBRARY), _LIBRARY)
     except ConfigError as error:
         raise ProviderError(f"Error applying config patches: {error}") from error
 
 
-async def _resolved(state: Properties | None, planned: Properties, inputs: Properties, merged: str) -> str:
-    """Return the mode to apply with; ``staged_if_needing_reboot`` asks the machine in a dry run, at preview too."""
+async def _resolve_mode(state: Properties | None, planned: Properties, inputs: Properties, merged: str) -> str:
+    """Return the apply mode. ``staged_if_needing_reboot`` does a dry run on the node, even during a preview."""
     mode: str = planned["applyMode"]
     if mode != "staged_if_needing_reboot":
         return mode
@@ -114,7 +114,7 @@ async def _resolved(state: Properties | None, planned: Properties, inputs: Prope
         return "auto"
     node = planned["node"]
     try:
-        applied = await connect.either_way(
+        applied = await connect.call_in_any_mode(
             planned, bundle.credentials(inputs), lambda client: client.apply(merged, dry_run=True)
         )
     except (TalosError, ProviderError) as error:
@@ -131,10 +131,10 @@ async def _resolved(state: Properties | None, planned: Properties, inputs: Prope
 
 async def _apply(planned: Properties, inputs: Properties, operation: str) -> None:
     credentials = bundle.credentials(inputs)
-    merged = planned.get("machineConfiguration") or _merged(inputs)
+    merged = planned.get("machineConfiguration") or _merge_patches(inputs)
     mode = ApplyMode[planned["resolvedApplyMode"].upper()]
-    await connect.persistently(
-        lambda: connect.either_way(planned, credentials, lambda client: client.apply(merged, mode=mode)),
+    await connect.retry(
+        lambda: connect.call_in_any_mode(planned, credentials, lambda client: client.apply(merged, mode=mode)),
         connect.timeout_of(planned, operation),
         "Error applying configuration",
     )
@@ -151,8 +151,8 @@ async def _reset(state: Properties) -> None:
 
     try:
         async with asyncio.timeout(seconds):
-            await connect.either_way(state, credentials, reset)
-            while await _still_up(state, credentials):
+            await connect.call_in_any_mode(state, credentials, reset)
+            while await _is_up(state, credentials):
                 await asyncio.sleep(0.5)
     except TalosError as error:
         raise ProviderError(f"Error resetting machine: {error}") from error
@@ -160,9 +160,9 @@ async def _reset(state: Properties) -> None:
         raise ProviderError(f"Error resetting machine: {state['node']} is still up after {seconds:g} s") from None
 
 
-async def _still_up(state: Properties, credentials: Credentials) -> bool:
+async def _is_up(state: Properties, credentials: Credentials) -> bool:
     try:
-        await connect.as_administrator(state, credentials, Client.version)
+        await connect.call_authenticated(state, credentials, Client.version)
     except TalosError:
         return False
     return True

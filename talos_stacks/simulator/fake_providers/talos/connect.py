@@ -1,7 +1,7 @@
-"""Calls to machines with the provider's habits: which TLS it tries first, and how long it tries again.
+"""Call the Talos API with the real provider's TLS fallback and retries.
 
-For every call of most resources the real provider connects without a client certificate, asks for the disks, and only
-when that fails connects with the certificate. Any error but InvalidArgument is tried again until the time is over.
+For most resources, the real provider first connects without a client certificate and lists the disks. Only if that
+fails does it connect with the certificate. It retries any error but InvalidArgument until the timeout.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ _FIRST_WAIT, _SHORTEST_WAIT, _LONGEST_WAIT = 0.1, 0.5, 10.0  # seconds
 
 
 def timeout_of(properties: Properties, operation: str) -> float:
-    """Return ``timeouts.create`` and the like in seconds; ten minutes when not given."""
+    """Return ``timeouts.<operation>`` in seconds. The default is ten minutes."""
     text = get(properties, "timeouts", operation)
     if text is None:
         return DEFAULT_TIMEOUT
@@ -34,21 +34,21 @@ def timeout_of(properties: Properties, operation: str) -> float:
     return nanoseconds / 1e9
 
 
-async def either_way(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
-    """Make a call in maintenance mode if the machine is in it, else as the administrator; raises ``TalosError``."""
+async def call_in_any_mode(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
+    """Call a node without credentials in maintenance mode, and with them otherwise. Raises TalosError."""
     async with _client(properties, None) as client:
-        if await _answers(client):
+        if await _is_in_maintenance(client):
             return await operation(client)
-    return await as_administrator(properties, credentials, operation)
+    return await call_authenticated(properties, credentials, operation)
 
 
-async def as_administrator(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
-    """Make a call with the client certificate; raises ``TalosError``."""
+async def call_authenticated(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
+    """Call a node with the client certificate. Raises TalosError."""
     async with _client(properties, credentials) as client:
         return await operation(client)
 
 
-async def _answers(client: Client) -> bool:
+async def _is_in_maintenance(client: Client) -> bool:
     try:
         await client.disks()
     except TalosError:
@@ -65,29 +65,29 @@ def _client(properties: Properties, credentials: Credentials | None) -> Client:
         raise ProviderError(f"the client configuration cannot be used: {error}") from error
 
 
-async def persistently(attempt: Callable[[], Awaitable[T]], seconds: float, what: str) -> T:
-    """Try until it works or ``seconds`` are over; raises ``ProviderError`` with the last error of the machine.
+async def retry(attempt: Callable[[], Awaitable[T]], seconds: float, error_prefix: str) -> T:
+    """Retry until success or for ``seconds``. Raises ProviderError with the node's last error.
 
-    An interrupt lets a call that is under way come to its end, because the machine may have carried it out.
+    On cancellation, a running call is allowed to finish, because the node may already have executed it.
     """
-    last: TalosError | None = None
+    last_error: TalosError | None = None
     wait = _FIRST_WAIT
     try:
         async with asyncio.timeout(seconds) as limit:
             while True:
                 try:
-                    return await _to_its_end(attempt, limit)
+                    return await _finish_despite_cancel(attempt, limit)
                 except TalosError as error:
-                    last = error
+                    last_error = error
                     if error.code is Code.INVALID_ARGUMENT:
-                        raise ProviderError(f"{what}: {error}") from error
+                        raise ProviderError(f"{error_prefix}: {error}") from error
                 await asyncio.sleep(max(wait, _SHORTEST_WAIT))
                 wait = min(wait * 2, _LONGEST_WAIT)
     except TimeoutError:
-        raise ProviderError(f"{what}: {last or 'no answer'} (gave up after {seconds:g} s)") from None
+        raise ProviderError(f"{error_prefix}: {last_error or 'no answer'} (gave up after {seconds:g} s)") from None
 
 
-async def _to_its_end(attempt: Callable[[], Awaitable[T]], limit: asyncio.Timeout) -> T:
+async def _finish_despite_cancel(attempt: Callable[[], Awaitable[T]], limit: asyncio.Timeout) -> T:
     task = asyncio.ensure_future(attempt())
     try:
         return await asyncio.shield(task)

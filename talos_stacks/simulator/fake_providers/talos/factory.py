@@ -1,4 +1,4 @@
-"""The Image Factory that the provider is configured for."""
+"""The provider's Image Factory setting."""
 
 from dataclasses import dataclass
 from urllib.parse import urlsplit
@@ -10,12 +10,12 @@ DEFAULT = "https://factory.talos.dev"
 
 @dataclass
 class ImageFactory:
-    """Where the Image Factory is; set when the provider is configured."""
+    """The Image Factory's URL, which is set when the provider is configured."""
 
     url: str = DEFAULT
 
     def configure(self, url: str | None) -> None:
-        """Take ``imageFactoryUrl``; raises ``ProviderError`` for what is no http or https address."""
+        """Apply ``imageFactoryUrl``. Raises ProviderError unless it is an HTTP or HTTPS URL."""
         parts = urlsplit(url or DEFAULT)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ProviderError("failed to create Image Factory client: imageFactoryUrl must be an https address")

@@ -1,4 +1,4 @@
-"""``Kubeconfig``: the administrator's kubeconfig, fetched from a control plane and renewed before it ends."""
+"""``Kubeconfig``: the admin kubeconfig, fetched from a control plane node and renewed before it expires."""
 
 from datetime import timedelta
 
@@ -14,32 +14,32 @@ _COMPUTED = ("kubeconfigRaw", "kubernetesClientConfiguration")
 
 
 class Kubeconfig(Resource):
-    """Named after the cluster. It stays as it is until its certificate ends within ``certificateRenewalDuration``."""
+    """Its id is the cluster name. It is renewed once its certificate expires within ``certificateRenewalDuration``."""
 
     schema = package.KUBECONFIG
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Keep what was fetched unless it ends soon; reading the certificate fails for one that is none."""
+        """Keep the stored kubeconfig unless it expires soon. An invalid certificate is an error."""
         planned = {"certificateRenewalDuration": "720h", "endpoint": inputs["node"], **inputs}
         kept = {name: state.get(name) for name in _COMPUTED} if state else dict.fromkeys(_COMPUTED, UNKNOWN)
-        if state and _ends_soon(state, planned):
+        if state and _expires_soon(state, planned):
             kept = dict.fromkeys(_COMPUTED, UNKNOWN)
         return {**planned, **kept}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Fetch it."""
+        """Fetch the kubeconfig."""
         cluster, fetched = await _fetch(planned, "create")
         return cluster, {**planned, **fetched}
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Fetch it again when it ends soon, else keep it."""
-        if not _ends_soon(state, planned):
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Fetch a new kubeconfig if the stored one expires soon."""
+        if not _expires_soon(state, planned):
             return {**planned, **{name: state.get(name) for name in _COMPUTED}}
         _, fetched = await _fetch(planned, "update")
         return {**planned, **fetched}
 
 
-def _ends_soon(state: Properties, planned: Properties) -> bool:
+def _expires_soon(state: Properties, planned: Properties) -> bool:
     certificate = get(state, "kubernetesClientConfiguration", "clientCertificate")
     text = planned["certificateRenewalDuration"]
     if certificate is None or text is UNKNOWN:
@@ -52,25 +52,25 @@ def _ends_soon(state: Properties, planned: Properties) -> bool:
 
 async def _fetch(planned: Properties, operation: str) -> tuple[str, Properties]:
     credentials = bundle.credentials(planned)
-    raw = await connect.persistently(
-        lambda: connect.either_way(planned, credentials, Client.kubeconfig),
+    raw = await connect.retry(
+        lambda: connect.call_in_any_mode(planned, credentials, Client.kubeconfig),
         connect.timeout_of(planned, operation),
         "failed to retrieve kubeconfig",
     )
-    name, client = _read(raw)
+    name, client = _parse(raw)
     return name, {"kubeconfigRaw": raw, "kubernetesClientConfiguration": client}
 
 
-def _read(raw: str) -> tuple[str, Properties]:
-    """Return the cluster's name and the client configuration; one without them crashes the real plugin."""
+def _parse(raw: str) -> tuple[str, Properties]:
+    """Return the cluster name and the client configuration. A kubeconfig without them crashes the real plugin."""
     try:
         document = yaml.load(raw, Loader=yaml.CSafeLoader)
     except yaml.YAMLError as error:
         raise ProviderError("failed to parse kubeconfig: it is not YAML") from error
-    context = _named(document, "contexts", get(document, "current-context"), "context")
+    context = _find_entry(document, "contexts", get(document, "current-context"), "context")
     name = get(context, "cluster")
-    cluster = _named(document, "clusters", name, "cluster")
-    user = _named(document, "users", get(context, "user"), "user")
+    cluster = _find_entry(document, "clusters", name, "cluster")
+    user = _find_entry(document, "users", get(context, "user"), "user")
     if not cluster or not user:
         raise ProviderError("the kubeconfig names no cluster and user: the real plugin crashes on it")
     client = {
@@ -82,9 +82,9 @@ def _read(raw: str) -> tuple[str, Properties]:
     return str(name), client
 
 
-def _named(document: Value, section: str, name: Value, key: str) -> Properties:
+def _find_entry(document: Value, section: str, name: Value, key: str) -> Properties:
     for item in get(document, section, default=[]):
         if get(item, "name") == name:
-            found = get(item, key)
-            return found if isinstance(found, dict) else {}
+            value = get(item, key)
+            return value if isinstance(value, dict) else {}
     return {}

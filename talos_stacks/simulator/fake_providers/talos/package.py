@@ -1,15 +1,12 @@
 """The schemas of the simulated part of the ``talos`` package, read from the installed SDK."""
 
-import json
-from importlib import resources
-
 import pulumiverse_talos
 from pulumiverse_talos import cluster, imagefactory, machine
 
-from talos_stacks.simulator.fake_providers.sdk import NestedSecrets, resource_schema
+from talos_stacks.simulator.fake_providers.sdk import NestedSecrets, plugin_version, resource_schema
 
 _WRITE_ONLY = ("BootstrapClientConfigurationWo", "ConfigurationApplyClientConfigurationWo")
-#: Fields inside objects that the provider marks as secret; the generated SDK does not carry these flags.
+#: The nested fields that the provider's schema marks as secret. The generated SDK lacks these flags.
 SECRETS: NestedSecrets = frozenset(
     {
         ("ClientConfiguration", "clientKey"),
@@ -26,7 +23,7 @@ SECRETS: NestedSecrets = frozenset(
     }
 )
 
-VERSION: str = json.loads((resources.files(pulumiverse_talos) / "pulumi-plugin.json").read_text())["version"]
+VERSION = plugin_version(pulumiverse_talos)
 CONFIGURATION = resource_schema(pulumiverse_talos.Provider, pulumiverse_talos.ProviderArgs).inputs
 MACHINE_SECRETS = resource_schema(machine.Secrets, machine.SecretsArgs, SECRETS)
 CONFIGURATION_APPLY = resource_schema(machine.ConfigurationApply, machine.ConfigurationApplyArgs, SECRETS)

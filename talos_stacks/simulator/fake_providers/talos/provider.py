@@ -1,4 +1,4 @@
-"""The package as the engine sees it."""
+"""The fake ``talos`` provider and its resource types."""
 
 from talos_stacks.simulator.fake_providers.resource import Provider, by_token
 from talos_stacks.simulator.fake_providers.talos import package
@@ -19,12 +19,11 @@ class Talos(Provider):
     configuration = package.CONFIGURATION
 
     def __init__(self) -> None:
-        """Start with the public Image Factory, as the provider does without configuration."""
         self._factory = ImageFactory()
         self.resources = by_token(
             MachineSecrets(), ConfigurationApply(), Bootstrap(), Kubeconfig(), Schematic(self._factory)
         )
 
-    async def configure(self, given: Properties) -> None:
-        """Take the address of the Image Factory."""
-        self._factory.configure(given.get("imageFactoryUrl"))
+    async def configure(self, config: Properties) -> None:
+        """Apply the Image Factory's URL."""
+        self._factory.configure(config.get("imageFactoryUrl"))

@@ -1,4 +1,4 @@
-"""``imagefactory.Schematic``: registers a schematic at the Image Factory, which answers its id."""
+"""``imagefactory.Schematic``: uploads a schematic to the Image Factory, which returns its id."""
 
 import asyncio
 import json
@@ -16,25 +16,24 @@ _TIMEOUT = 60.0  # seconds
 
 
 class Schematic(Resource):
-    """A schematic; its id is the factory's. None given means the image without anything."""
+    """A schematic, with the id that the factory assigns. Without ``schematic``, the image has no customization."""
 
     schema = package.SCHEMATIC
 
     def __init__(self, factory: ImageFactory) -> None:
-        """Register at ``factory``."""
         self._factory = factory
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Only the factory knows the id."""
+        """Return the inputs unchanged, since only the factory can compute the id."""
         return dict(inputs)
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Post it."""
-        identity = await asyncio.to_thread(self._post, planned.get("schematic") or "")
-        return identity, planned
+        """Upload the schematic."""
+        resource_id = await asyncio.to_thread(self._post, planned.get("schematic") or "")
+        return resource_id, planned
 
-    async def update(self, identity: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Post the new one. The engine keeps the resource's id; the property follows."""
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Upload the new schematic. Pulumi keeps the resource's id, but the ``id`` property changes."""
         return {**planned, "id": await asyncio.to_thread(self._post, planned.get("schematic") or "")}
 
     def _post(self, text: str) -> str:
@@ -42,18 +41,18 @@ class Schematic(Resource):
         url = f"{self._factory.url}/schematics"
         request = urllib.request.Request(url, data=text.encode(), method="POST")  # noqa: S310 - checked at Configure
         try:
-            # The default context honours SSL_CERT_FILE, as the real plugin does.
-            with urllib.request.urlopen(request, timeout=_TIMEOUT) as answer:  # noqa: S310
-                identity = json.load(answer)["id"]
+            # The default SSL context honors SSL_CERT_FILE, like the real plugin.
+            with urllib.request.urlopen(request, timeout=_TIMEOUT) as response:  # noqa: S310
+                resource_id = json.load(response)["id"]
         except urllib.error.HTTPError as error:
-            told = error.read(500).decode("utf-8", "replace").strip()
-            raise ProviderError(f"failed to create schematic: HTTP {error.code}: {told}") from error
+            body = error.read(500).decode("utf-8", "replace").strip()
+            raise ProviderError(f"failed to create schematic: HTTP {error.code}: {body}") from error
         except (urllib.error.URLError, OSError) as error:
             reason = getattr(error, "reason", error)
             raise ProviderError(f"failed to create schematic: {url}: {reason}") from error
         except (ValueError, KeyError, TypeError) as error:
             raise ProviderError(f"failed to create schematic: {url} did not answer an id") from error
-        return str(identity)
+        return str(resource_id)
 
 
 def _check_yaml(text: str) -> None:

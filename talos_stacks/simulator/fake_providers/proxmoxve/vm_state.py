@@ -1,0 +1,131 @@
+"""Compute a VM's state in Proxmox VE: its VMID, its addresses and the resources it refers to."""
+
+import hashlib
+import uuid
+from collections import Counter
+from typing import Any
+
+from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.resource import ProviderError, get
+from talos_stacks.simulator.fake_providers.store import State
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
+
+_AGENT = "siderolabs/qemu-guest-agent"
+_DATASTORE = "local-lvm"
+"""The provider's default datastore for a disk."""
+_OTHER_DISKS = ("efiDisk", "tpmState", "initialization")
+"""The other properties that need a disk: the UEFI variables, the TPM state and the cloud-init drive."""
+_PROVIDER_OPTIONS = frozenset(
+    {"deleteUnreferencedDisksOnDestroy", "migrate", "purgeOnDestroy", "reboot", "rebootAfterUpdate", "stopOnDestroy"}
+)
+_CONFIG = ("initialization", "ipConfigs", 0)
+#: The network properties of a VM without a guest agent.
+NO_AGENT_DATA: Properties = {"ipv4Addresses": [], "ipv6Addresses": [], "networkInterfaceNames": []}
+
+
+def allocate_vmid(planned: Properties, state: State) -> int:
+    """Return the requested VMID, or the next free one. Raises ProviderError if the requested one is taken."""
+    requested = planned["vmId"]
+    if requested is UNKNOWN or requested == -1:
+        return next(number for number in range(100, 1_000_000) if str(number) not in state["vms"])
+    if str(requested) in state["vms"]:
+        owner = state["vms"][str(requested)]
+        message = f"unable to create VM {requested} - VM {requested} already exists on node '{owner['node']}'"
+        raise ProviderError(f"received an HTTP 500 response - Reason: {message} (it is {owner['name']})")
+    return int(requested)
+
+
+def check_references(vm: Properties, number: int, state: State) -> None:
+    """Raise ProviderError for a missing pool, an unsuitable datastore or a PCI mapping without a free device."""
+    pool, node = vm.get("poolId"), vm["nodeName"]
+    if pool and pool not in state["pools"]:
+        raise ProviderError(f"received an HTTP 500 response - Reason: pool '{pool}' does not exist")
+    disks = {f"disks[{index}]": disk for index, disk in enumerate(get(vm, "disks", default=[]))}
+    for subject, disk in {**disks, **{name: vm[name] for name in _OTHER_DISKS if vm.get(name)}}.items():
+        site.check_disk(node, disk.get("datastoreId", _DATASTORE), subject)
+    others = [entry for other, entry in state["vms"].items() if other != str(number) and entry["node"] == node]
+    required = Counter(device.get("mapping") for device in get(vm, "hostpcis", default=[]))
+    for name in filter(None, required):
+        used = sum(entry["mappings"].count(name) for entry in others)
+        devices = state["pci"][name]["devices"] if name in state["pci"] else site.devices(name)
+        # The size of a manually created mapping is unknown, so assume that one VM uses all of its devices.
+        available = (0 if used else required[name]) + used if devices is None else devices.get(node, 0)
+        if available - used < required[name]:
+            users = " or ".join(entry["name"] for entry in others if name in entry["mappings"])
+            elsewhere = ", ".join(sorted(devices or ())) or "no host"
+            reason = f"{users} uses it" if users else f"it has too few there, and is mapped on {elsewhere}"
+            raise ProviderError(f"PCI mapping '{name}' has no free device on {node} for VM {vm['name']}: {reason}")
+
+
+def boot_image(vm: Properties, state: State) -> dict[str, Any] | None:
+    """Return the metadata of the VM's Talos image, if any. Raises ProviderError for a file that was not downloaded."""
+    image = None
+    sources = [(disk.get("importFrom") or disk.get("fileId"), "disks") for disk in get(vm, "disks", default=[])]
+    sources.append((get(vm, "cdrom", "fileId"), "cdrom"))
+    for source, where in sources:
+        if not source or source in ("none", "cdrom"):
+            continue
+        datastore = source.partition(":")[0]
+        site.check_datastore(vm["nodeName"], datastore, source.partition(":")[2].partition("/")[0], where)
+        scope = site.storage_scope(vm["nodeName"], datastore)
+        file = state["files"].get(f"{scope}/{source}")
+        if file is None:
+            raise ProviderError(f"{where}: volume '{source}' does not exist on node {vm['nodeName']}")
+        if where == "disks" and ":iso/" in source:
+            raise ProviderError(f"{where}: '{source}' cannot be imported: its content type is iso, not import")
+        image = image or (file if "schematic" in file else None)
+    return image
+
+
+def with_computed(planned: Properties) -> Properties:
+    """Fill in the values that Proxmox VE and the guest agent report."""
+    name = planned["name"] if planned["name"] is not UNKNOWN else f"VM {planned['vmId']}"
+    devices = get(planned, "networkDevices", default=[])
+    digest = hashlib.sha256(f"{planned['nodeName']}/{planned['vmId']}".encode()).hexdigest()
+    # BC:24:11 is the OUI of Proxmox Server Solutions, which Proxmox VE uses for generated MAC addresses.
+    generated = [
+        f"BC:24:11:{digest[n : n + 2]}:{digest[n + 2 : n + 4]}:{digest[n + 4 : n + 6]}".upper() for n in range(32)
+    ]
+    macs = [device.get("macAddress") or generated[index] for index, device in enumerate(devices)]
+    ipv4, ipv6 = (
+        [str(address).partition("/")[0] for address in [get(planned, *_CONFIG, family, "address")] if address]
+        for family in ("ipv4", "ipv6")
+    )
+    agent = get(planned, "agent", "enabled") is True and planned["started"] is True
+    return {
+        **planned,
+        "name": name,
+        "macAddresses": macs,
+        "ipv4Addresses": [["127.0.0.1"], ipv4] if agent else [],
+        "ipv6Addresses": [["::1"], ipv6] if agent else [],
+        "networkInterfaceNames": ["lo", "eth0"] if agent else [],
+    }
+
+
+def lacks_guest_agent(vm: Properties, image: dict[str, Any]) -> bool:
+    """Return whether the provider would wait for a guest agent that the image does not contain."""
+    extensions = image.get("extensions")
+    return get(vm, "agent", "enabled") is True and extensions is not None and _AGENT not in extensions
+
+
+def machine_uuid(vm: Properties) -> str:
+    """Return the SMBIOS UUID. The default is derived from the VMID and the host."""
+    requested = get(vm, "smbios", "uuid")
+    return str(requested or uuid.uuid5(uuid.NAMESPACE_DNS, f"{vm['vmId']}.{vm['nodeName']}.proxmox.lab"))
+
+
+def store_entry(vm: Properties) -> dict[str, Any]:
+    """Return the VM's entry in the state file."""
+    mappings = [device["mapping"] for device in get(vm, "hostpcis", default=[]) if device.get("mapping")]
+    running = vm["started"] is True and vm["template"] is not True
+    summary = {"node": vm["nodeName"], "name": vm["name"], "pool": vm.get("poolId"), "mappings": mappings}
+    return {**summary, "running": running, "machine": False, "uuid": machine_uuid(vm), "has": _importable(vm)}
+
+
+def _importable(vm: Properties) -> Properties:
+    """Return the properties that an import can read: all but the disks' sources and the provider's own options."""
+    importable = {
+        name: value for name, value in vm.items() if name not in _PROVIDER_OPTIONS and not name.startswith("timeout")
+    }
+    disks = [{key: value for key, value in disk.items() if key != "importFrom"} for disk in vm.get("disks") or []]
+    return {**importable, "disks": disks}

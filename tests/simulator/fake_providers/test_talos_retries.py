@@ -1,0 +1,56 @@
+"""The fake Talos provider's retries, timeouts and cancellation."""
+
+import asyncio
+
+import pytest
+
+from talos_stacks.clients.talos import TalosError
+from talos_stacks.clients.talos.errors import Code
+from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.simulator.fake_providers.talos import connect
+
+
+async def test_cancellation_lets_a_running_call_finish() -> None:
+    started, finish = asyncio.Event(), asyncio.Event()
+
+    async def call() -> str:
+        started.set()
+        await finish.wait()
+        return "applied"
+
+    task = asyncio.create_task(connect.retry(call, 60, "Error"))
+    await started.wait()
+    task.cancel()
+    await asyncio.sleep(0)
+    finish.set()
+    assert await task == "applied"
+
+
+async def test_cancellation_stops_retrying_after_a_failed_call() -> None:
+    started, finish = asyncio.Event(), asyncio.Event()
+
+    async def call() -> str:
+        started.set()
+        await finish.wait()
+        raise TalosError("cp-1", Code.UNAVAILABLE, "it reboots")
+
+    task = asyncio.create_task(connect.retry(call, 60, "Error"))
+    await started.wait()
+    task.cancel()
+    await asyncio.sleep(0)
+    finish.set()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+
+
+@pytest.mark.parametrize("hangs", [True, False])
+async def test_resource_timeout_ends_the_retries(hangs: bool) -> None:
+    async def call() -> str:
+        if hangs:
+            await asyncio.Event().wait()
+        raise TalosError("cp-1", Code.UNKNOWN, "no space left on device")
+
+    reason = "no answer" if hangs else "cp-1: no space left on device"
+    seconds = connect.timeout_of({"timeouts": {"update": "300ms"}}, "update")
+    with pytest.raises(ProviderError, match=rf"Error: {reason}.*\(gave up after 0.3 s\)"):
+        await connect.retry(call, seconds, "Error")
