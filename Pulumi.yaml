@@ -8,4 +8,4 @@ runtime:
     virtualenv: .venv
 plugins:
   providers:
-    - { name: talos-lifecycle, path: ./provider } # this project's own: see docs/adr/0029
+    - { name: talos-lifecycle, path: ./provider } # upgrades, node removal and other day-2 operations

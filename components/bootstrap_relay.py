@@ -1,7 +1,7 @@
 """Make the etcd bootstrap idempotent.
 
 The Talos provider retries Bootstrap until it succeeds, even if an interrupted update has already bootstrapped the
-cluster without recording it. The relay sits between the provider and the node for this one call (docs/adr/0003).
+cluster without recording it. The relay sits between the provider and the node for this one call (ADR 3).
 """
 
 import ssl

@@ -247,7 +247,7 @@ class BringUp(pulumi.ComponentResource):
             client_configuration=self._args.client_configuration,
             timeouts=cluster.KubeconfigTimeoutsArgs(create=self._timeout, update=self._timeout),
             opts=self._talos_options(
-                # Pulumi destroys nothing that a protected resource depends on (docs/adr/0022). A component in this
+                # Pulumi destroys nothing that a protected resource depends on (ADR 22). A component in this
                 # list stands only for its children, so each one is also listed by its URN.
                 depends_on=[
                     *after,

@@ -40,7 +40,7 @@ class MachineConfigArgs:
 
 
 class MachineConfig(pulumi.ComponentResource):
-    """A node's base config with its patches applied. This component has no child resources (docs/adr/0055)."""
+    """A node's base config with its patches applied. This component has no child resources (ADR 55)."""
 
     text: pulumi.Output[str]
     """The final machine config, as a secret. It is unknown in a preview until the machine secrets exist."""
@@ -63,5 +63,5 @@ class MachineConfig(pulumi.ComponentResource):
             bundle, patches = resolved
             return generate_configuration(arguments(args.topology, args.node, patches, bundle))
 
-        # register_outputs is skipped, because it costs a state write per node (docs/adr/0008).
+        # register_outputs is skipped, because each call makes Pulumi write the whole state.
         self.text = pulumi.Output.all(args.bundle, args.patches).apply(generate)

@@ -57,7 +57,7 @@ class MachineSecrets(pulumi.ComponentResource):
     """The secrets bundle of a cluster: generated or imported once, protected, and never replaced.
 
     A later change of the contract or the import source is ignored. The provider would replace the secrets for an older
-    contract, and Pulumi would for another import ID (docs/adr/0006).
+    contract, and Pulumi would for another import ID (ADR 6).
     """
 
     bundle: pulumi.Output[Bundle]

@@ -1,4 +1,4 @@
-"""Rotate a cluster's CAs and bootstrap token. See docs/adr/0041."""
+"""Rotate a cluster's CAs and bootstrap token. See ADR 41."""
 
 import base64
 from dataclasses import asdict, replace

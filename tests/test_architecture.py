@@ -5,7 +5,6 @@ import re
 import sys
 import tomllib
 from functools import cache
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,8 @@ ROOT = Path(__file__).resolve().parent.parent
 CONFIG = tomllib.loads((ROOT / "importlinter.toml").read_text())["tool"]["importlinter"]
 PACKAGES = CONFIG["root_packages"]
 PROTECTED = [contract for contract in CONFIG["contracts"] if contract["type"] == "protected"]
+DECISIONS = ROOT / "docs/explanation/decisions"
+RECORDS = sorted(DECISIONS.glob("[0-9]*.md"))
 POSIX_MODULES = {"fcntl", "grp", "posix", "pty", "pwd", "resource", "syslog", "termios", "tty"}
 POSIX_NAMES = {"O_CLOEXEC", "O_NOFOLLOW", "fchmod", "fork", "getuid", "killpg", "mkfifo", "setsid", "statvfs", "uname"}
 
@@ -108,6 +109,13 @@ def test_program_uses_nothing_that_windows_lacks():
     assert {path: posix_only(path) for path in portable if posix_only(path)} == {}
 
 
-def test_decision_records_have_unique_numbers():
-    numbers = [path.name[:4] for path in sorted((ROOT / "docs/adr").glob("[0-9]*.md"))]
-    assert not [number for number, following in pairwise(numbers) if number == following]
+def test_decision_records_are_indexed_under_unique_numbers():
+    names = [path.name for path in RECORDS]
+    assert re.findall(r"\]\((\d{4}-.*?)\)", (DECISIONS / "index.md").read_text()) == names
+    assert len({name[:4] for name in names}) == len(names)
+
+
+def test_code_cites_only_existing_decision_records():
+    cited = {int(number) for path in files(*PACKAGES) for number in re.findall(r"\bADR (\d+)", path.read_text())}
+    assert cited
+    assert cited <= {int(path.name[:4]) for path in RECORDS}

@@ -35,7 +35,7 @@ class Platform(pulumi.ComponentResource):
 
 
 class Node(NodeComponent):
-    """A machine that waits in maintenance mode at its address. It has no child resources or outputs (docs/adr/0008)."""
+    """A machine that waits in maintenance mode at its address. It has no child resources."""
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:bare-metal:Node", name, None, opts)

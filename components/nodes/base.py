@@ -110,7 +110,10 @@ def patience(topology: Topology) -> pulumi.CustomTimeouts:
 
 
 class NodeComponent(pulumi.ComponentResource):
-    """The base class of each platform's ``Node``, which provisions one machine without configuring it."""
+    """The base class of each platform's ``Node``, which provisions one machine without configuring it.
+
+    It has no outputs and does not call ``register_outputs``, because each call makes Pulumi write the whole state.
+    """
 
     provisioned: ProvisionedNode
     _child: pulumi.ResourceOptions

@@ -27,5 +27,5 @@ Four mechanisms produce this order. Each covers what the one before it cannot:
 `health` has the health queries that the gates use, `unhealthy_first` the rule for unhealthy nodes, and `registry` the
 resources of each node. The other modules are steps that a gate runs before a change: `config_apply` for a config,
 `upgrade_preflight` for a Talos upgrade, `migration_gates` for a kubeadm migration, and their helpers.
-See docs/adr/0002 and docs/adr/0033 for the reasons.
+See ADR 2 and ADR 33 for the reasons.
 """

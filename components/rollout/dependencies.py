@@ -1,7 +1,7 @@
 """Late dependencies: ``depends_on`` values that delay the registration of a worker's resources.
 
 A healthy worker waits for unhealthy ones in its gate too. But a waiting hook occupies one of Pulumi's ``--parallel``
-steps, and enough of them would leave none for the nodes they wait for. See docs/adr/0002.
+steps, and enough of them would leave none for the nodes they wait for. See ADR 2.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Renew the client certificates in the state before they expire, without updating any resource. See docs/adr/0036."""
+"""Renew the client certificates in the state before they expire, without updating any resource. See ADR 36."""
 
 import base64
 import json

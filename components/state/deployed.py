@@ -1,4 +1,4 @@
-"""The deployed cluster according to the Pulumi state, read before an update registers anything. See docs/adr/0021."""
+"""The deployed cluster according to the Pulumi state, read before an update registers anything. See ADR 21."""
 
 import re
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Update the node endpoints in the state, so that a new port forward does not cause a diff. See docs/adr/0047."""
+"""Update the node endpoints in the state, so that a new port forward does not cause a diff. See ADR 47."""
 
 import os
 from ipaddress import ip_address

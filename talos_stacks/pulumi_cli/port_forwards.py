@@ -2,7 +2,7 @@
 
 The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. This process
 opens them before Pulumi starts and keeps adding missing ones, since the first update creates the gateway itself. It
-closes them when Pulumi exits for any reason. See docs/adr/0047.
+closes them when Pulumi exits for any reason. See ADR 47.
 """
 
 import argparse

@@ -1,8 +1,8 @@
 """The official overlays for single-board computers, with the Talos 1.x minor version that introduced each board.
 
-The Image Factory reports an unknown overlay only when the image is downloaded (docs/adr/0011). This list comes from the
-build lists of siderolabs/overlays, release branches 1.10 to 1.13 and the 1.14 pre-release. Add new boards here as they
-are published.
+The Image Factory reports an unknown overlay only when the image is downloaded. This list comes from the build lists of
+siderolabs/overlays, release branches 1.10 to 1.13 and the 1.14 pre-release. Add new boards here as they are published.
+An unknown board is only a warning, because a private Image Factory can have others.
 """
 
 _SINCE = {

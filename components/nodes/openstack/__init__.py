@@ -1,4 +1,4 @@
-"""OpenStack servers that boot the Image Factory's openstack image (docs/adr/0042)."""
+"""OpenStack servers that boot the Image Factory's openstack image (ADR 42)."""
 
 from ..base import Words
 from .node import Node

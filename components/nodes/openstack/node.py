@@ -36,7 +36,7 @@ class Node(NodeComponent):
 
     The boot image and the server group apply only at creation, because changing the image would wipe the disk. A
     replacement, such as for another availability zone, removes the node from the cluster and deletes the old server
-    first, because both servers use the same port. The component registers no outputs (docs/adr/0008).
+    first, because both servers use the same port.
     """
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:

@@ -52,10 +52,10 @@ _HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "stopOnDestroy", "tags
 class Node(NodeComponent):
     """A VM. Its host, boot image and cloud-init drive apply only at creation, so changing them never replaces it.
 
-    A VM with ``adopt`` is imported by its ID, and any change to it is rejected (docs/adr/0057).
+    A VM with ``adopt`` is imported by its ID, and any change to it is rejected (ADR 57).
 
     A replacement, such as for another VM ID, removes the node from the cluster and deletes the old VM first, because
-    both VMs have the same address. The component registers no outputs (docs/adr/0008).
+    both VMs have the same address.
     """
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:

@@ -1,4 +1,4 @@
-"""Scaleway Instances in a private network that boot the Image Factory's scaleway image (docs/adr/0046)."""
+"""Scaleway Instances in a private network that boot the Image Factory's scaleway image (ADR 46)."""
 
 from ..base import Words
 from .node import Node

@@ -29,7 +29,7 @@ class Node(NodeComponent):
 
     The boot image and the placement group apply only at creation: another image would replace the Instance, and a
     running Instance cannot join a group. A replacement removes the node from the cluster and deletes the old Instance
-    first, because both Instances have the same address. The component registers no outputs (docs/adr/0008).
+    first, because both Instances have the same address.
     """
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:

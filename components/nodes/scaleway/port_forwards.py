@@ -1,4 +1,4 @@
-"""Permanent port forwards (PAT rules) from the public gateway to the nodes (docs/adr/0047)."""
+"""Permanent port forwards (PAT rules) from the public gateway to the nodes (ADR 47)."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""The Node annotations that record an upgrade in progress and our own cordon. See docs/adr/0030."""
+"""The Node annotations that record an upgrade in progress and our own cordon. See ADR 30."""
 
 import json
 from collections.abc import Mapping

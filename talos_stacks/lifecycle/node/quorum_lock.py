@@ -1,4 +1,4 @@
-"""A file lock that stops the program and its provider from each taking down a control plane. See docs/adr/0033."""
+"""A file lock that stops the program and its provider from each taking down a control plane. See ADR 33."""
 
 import hashlib
 import tempfile

@@ -163,7 +163,10 @@ class NodeFacts:
 
     @property
     def node_subnets(self) -> tuple[str, ...]:
-        """The subnets from which etcd picks the node's primary address."""
+        """The subnets from which etcd picks the node's primary address.
+
+        etcd uses only this address, so a node can get a second one later without having to rejoin.
+        """
         return self._subnet_filters(self.node.address)
 
     @property
