@@ -4,8 +4,18 @@ from typing import ClassVar, Literal
 
 from pydantic import Field
 
+from talos_stacks.findings import Path
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.types import Address, Domain, Name, OpenStackId, Text
+
+
+def machine_address_path(index: int) -> Path:
+    """Return the path of a kubeadm machine's address.
+
+    A finding that depends on that address must list this path in ``also``. If the address is invalid, rules see a
+    placeholder, and the finding must be suppressed.
+    """
+    return "kubeadm", "nodes", index, "address"
 
 
 class KubeadmNode(Model):
@@ -18,7 +28,7 @@ class KubeadmNode(Model):
     """The name of the machine's Node in Kubernetes."""
     role: Literal["controlplane", "worker"] = Field(examples=["worker"])
     """Whether the machine is a control plane node, which runs etcd and the API server, or a worker."""
-    address: Address = Field(examples=["192.168.1.141"])
+    address: Address = Field(examples=["192.168.1.141", "192.0.2.1"])
     """The machine's IPv4 address. For a control plane node, this is its advertise address."""
     server: OpenStackId | None = None
     """The ID of the machine's OpenStack server, so that the update can stop it. If omitted, you are asked to power

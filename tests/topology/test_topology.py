@@ -211,6 +211,24 @@ def test_invalid_address_does_not_collide_with_a_later_node() -> None:
     assert [written(finding.place.path) for finding in caught.value.findings] == ["nodes[0].address"]
 
 
+@pytest.mark.parametrize("subnet", ["192.0.2", "192.168.1"])
+@pytest.mark.parametrize("user", ["machine", "node", "endpoint"])
+def test_invalid_kubeadm_address_does_not_collide_with_its_placeholder(subnet: str, user: str) -> None:
+    address = {"192.0.2": "192.0.2.1", "192.168.1": "192.168.1.141"}[subnet]
+    raw = valid("kubeadm")
+    raw["network"] |= {"nodes": f"{subnet}.0/24", "gateway": f"{subnet}.254"}
+    for number, node in enumerate(raw["nodes"], 121):
+        node["address"] = f"{subnet}.{number}"
+    raw["kubeadm"]["nodes"][0]["address"] = "192.168.1.300"
+    if user == "endpoint":
+        raw["endpoint"] = f"https://{address}:6443"
+    else:
+        (raw["kubeadm"] if user == "machine" else raw)["nodes"][1]["address"] = address
+    with pytest.raises(TopologyError) as caught:
+        load(raw)
+    assert [written(finding.place.path) for finding in caught.value.findings] == ["kubeadm.nodes[0].address"]
+
+
 def test_unknown_role_suggests_the_nearest_and_keeps_the_value() -> None:
     with pytest.raises(TopologyError) as caught:
         load(valid(edit=lambda raw: raw["nodes"][1].update(role="wroker")))

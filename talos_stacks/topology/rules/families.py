@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from talos_stacks.findings import Finding
+from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.rules.network import own_addresses
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyAddress, AnyNetwork
@@ -15,13 +16,14 @@ _VIP_DOCUMENTS = Contract(1, 12)
 def check_primary_family(topology: Topology) -> Iterator[Finding]:
     """Require one primary IP family, because kube-apiserver's address must match the first service subnet's family."""
     first = (topology.kubeadm or topology).nodes[0]
+    also = (machine_address_path(0),) if topology.kubeadm else ()
     for index, node in enumerate(topology.nodes):
         if node.address.version != first.address.version:
             message = (
                 f"is IPv{node.address.version}, but the first address of {first.name} is IPv{first.address.version}"
             )
             cure = f"list an IPv{first.address.version} address first"
-            yield Finding.at(("nodes", index, "address"), node.address, message, cure)
+            yield Finding.at(("nodes", index, "address"), node.address, message, cure, also)
 
 
 def check_vip_family(topology: Topology) -> Iterator[Finding]:

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding, near
+from talos_stacks.findings import NOTHING, Finding, Path, near
+from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.topology import Topology
 
 _SECTION = ("kubeadm",)
@@ -12,12 +13,13 @@ _ADDRESS_REUSE_PLATFORMS = ("bare-metal", "openstack")
 
 def check_unique_machines(topology: Topology) -> Iterator[Finding]:
     """Reject a kubeadm machine that is listed twice."""
-    seen = set[object]()
+    previous: dict[object, Path] = {}
     for index, node in enumerate(topology.kubeadm.nodes if topology.kubeadm else ()):
         for key, value in (("name", node.name), ("address", node.address)):
-            if value in seen:
-                yield Finding.at((*_SECTION, "nodes", index, key), value, "is listed twice", "list each machine once")
-            seen.add(value)
+            path = (*_SECTION, "nodes", index, key)
+            if value in previous:
+                yield Finding.at(path, value, "is listed twice", "list each machine once", also=(previous[value],))
+            previous[value] = path
 
 
 def check_replaces(topology: Topology) -> Iterator[Finding]:
@@ -60,21 +62,22 @@ def check_address_reuse(topology: Topology) -> Iterator[Finding]:
     old = topology.kubeadm.nodes if topology.kubeadm else ()
     for index, node in enumerate(topology.nodes):
         path = ("nodes", index, "address")
-        for machine in old:
+        for machine_index, machine in enumerate(old):
+            also = (machine_address_path(machine_index),)
             reuses, owned = node.address == machine.address, f"belongs to {machine.name}"
             if reuses and node.replaces != machine.name:
                 cure = f"set `replaces: {machine.name}`, or give {node.name} another address"
-                yield Finding.at(path, node.address, owned, cure)
+                yield Finding.at(path, node.address, owned, cure, also)
             elif reuses and topology.platform.kind not in _ADDRESS_REUSE_PLATFORMS:
                 message = f"{owned}, which is still running when {node.name} is created"
-                yield Finding.at(path, node.address, message, "use another address")
+                yield Finding.at(path, node.address, message, "use another address", also)
             elif reuses and machine.is_controlplane and len(topology.move.control_planes if topology.move else ()) == 1:
                 message = f"{owned}, which would have to be removed first but has the only copy of the etcd data"
-                yield Finding.at(path, node.address, message, "use another address")
+                yield Finding.at(path, node.address, message, "use another address", also)
             elif node.name == machine.name and not reuses:
                 message = f"is also the name of kubeadm machine {machine.address}, whose etcd member would be removed"
                 cure = f"use another name, or the address {machine.address}"
-                yield Finding.at(("nodes", index, "name"), node.name, message, cure, also=(path,))
+                yield Finding.at(("nodes", index, "name"), node.name, message, cure, also=(path, *also))
 
 
 def check_server_ids(topology: Topology) -> Iterator[Finding]:
@@ -128,11 +131,11 @@ def check_migration_endpoint(topology: Topology) -> Iterator[Finding]:
     if topology.endpoint_given is None and topology.network.vip is None and len(topology.controlplanes) == 1:
         message = "is required because the kubeconfigs of the kubeadm cluster already use one"
         yield Finding.at(("endpoint",), NOTHING, message, "use its controlPlaneEndpoint, such as https://k8s:6443")
-    for node in topology.kubeadm.nodes if topology.endpoint_given else ():
+    for index, node in enumerate(topology.kubeadm.nodes if topology.endpoint_given else ()):
         if topology.endpoint.address == node.address:
             message = f"is the address of {node.name}, which will be removed"
             cure = "first put a load balancer or DNS name in front, and renew kubeadm's certificates and kubeconfigs"
-            yield Finding.at(("endpoint",), topology.endpoint, message, cure)
+            yield Finding.at(("endpoint",), topology.endpoint, message, cure, also=(machine_address_path(index),))
 
 
 def check_no_retirement(topology: Topology) -> Iterator[Finding]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode
 from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
 from talos_stacks.topology.topology import Topology
@@ -163,12 +164,12 @@ def check_vip_port(topology: Topology) -> Iterator[Finding]:
 def check_kubeadm_network(topology: Topology) -> Iterator[Finding]:
     """Require an existing network if kubeadm machines are already in the node network."""
     old = topology.kubeadm.nodes if topology.kubeadm and _settings(topology).network is None else ()
-    if machine := next(
-        (node for node in old if any(node.address in network for network in topology.network.nodes)), None
-    ):
-        message = f"is required because {machine.name} ({machine.address}) is in an existing network"
-        path = ("platform", "network")
-        yield Finding.at(path, NOTHING, message, "set the IDs of that network and its subnet")
+    for index, machine in enumerate(old):
+        if any(machine.address in network for network in topology.network.nodes):
+            message = f"is required because {machine.name} ({machine.address}) is in an existing network"
+            cure = "set the IDs of that network and its subnet"
+            yield Finding.at(("platform", "network"), NOTHING, message, cure, also=(machine_address_path(index),))
+            return
 
 
 def check_floating_address(topology: Topology) -> Iterator[Finding]:
