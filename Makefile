@@ -125,7 +125,7 @@ linters: setup
 bench: setup tools ## benchmark preview, creation, upgrade and status with up to 200 nodes; takes twenty minutes
 	@$(BIN)/python -m tools.bench
 	@$(BIN)/python -m tools.bench.day_two
-	@$(BIN)/python -m tools.bench.snapshot --output docs/benchmarks.md
+	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md
 	@$(BIN)/python -m tools.bench.render --write
 
 .PHONY: golden

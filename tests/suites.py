@@ -20,9 +20,9 @@ INTEGRATION = (
     "tests/pipelines/test_files.py::test_actionlint",
     "tests/pipelines/test_gitlab.py",
     "tests/pipelines/test_renovate.py::test_renovates_validator",
-    "tests/tools/release/test_release.py::test_a_release_has",
-    "tests/tools/release/test_release.py::test_people_install",
-    "tests/tools/release/test_release.py::test_without_a_way_out",
+    "tests/tools/release/test_release.py::test_release_has",
+    "tests/tools/release/test_release.py::test_wheel_installs",
+    "tests/tools/release/test_release.py::test_bundle_installs",
     # Whole stacks and labs.
     "tests/chaos/",
     "tests/simulator/simulation/test_lab.py",

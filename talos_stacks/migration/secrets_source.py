@@ -1,4 +1,4 @@
-"""What a stack imports its machine secrets from: read, checked, and said without a word of what is in it."""
+"""Read and validate the machine secrets that a stack imports. Findings never contain a secret value."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -12,85 +12,87 @@ from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
 
 STORED = "machineSecrets"
-"""The secret of a stack that holds a whole secrets.yaml; `secrets.importFrom` names it like a file."""
-TOKEN = "bootstrapToken"  # noqa: S105 - a key
-"""The secret of a stack that a kubeadm PKI directory needs beside it."""
+"""The stack secret that holds a whole secrets.yaml. `secrets.importFrom` can name it in place of a file."""
+TOKEN = "bootstrapToken"  # noqa: S105 - a config key
+"""The stack secret that is required with a kubeadm PKI directory."""
 
 
 @dataclass(frozen=True)
 class SecretsSource:
-    """What is known of what `secrets.importFrom` names: a secrets.yaml, a kubeadm PKI directory or STORED."""
+    """The result of reading `secrets.importFrom`: a secrets.yaml, a kubeadm PKI directory or STORED."""
 
     path: Path
     faults: tuple[Finding, ...] = ()
-    """Why it cannot be imported."""
+    """The errors that prevent the import."""
     warnings: tuple[Finding, ...] = ()
     missing: tuple[Finding, ...] = ()
-    """What is not there: a new cluster needs it, and one that has its secrets does not."""
+    """Missing input. It is an error for a new cluster, but not for one whose secrets are already in the state."""
     authorities: frozenset[str] = frozenset()
-    """The certificates of the CAs in it, of Talos and of Kubernetes, as a machine configuration has them."""
+    """The Talos and Kubernetes CA certificates, encoded as in a machine config."""
     text: str = field(default="", repr=False)
-    """The secrets as the provider reads them; empty where the file at ``path`` is read as it is."""
+    """The secrets.yaml for the provider. Empty if the provider can read the file at ``path`` directly."""
 
 
 def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str | None]) -> SecretsSource | None:
-    """Return what a stack file in ``folder`` imports, None where it imports nothing.
+    """Read the secrets that a stack file in ``folder`` imports. Return None if it imports none.
 
-    ``secrets`` are those of the stack by key; None is one that is there and cannot be read without its passphrase.
+    ``secrets`` holds the stack's secrets by key. A value is None if it is set but unreadable without the passphrase.
     """
-    given = topology.secrets.import_from
-    if given is None:
+    source = topology.secrets.import_from
+    if source is None:
         return None
-    path, said = folder / given, partial(Finding.at, ("secrets", "importFrom"), given)
+    path, finding = folder / source, partial(Finding.at, ("secrets", "importFrom"), source)
     missing: tuple[Finding, ...] = ()
     try:
-        missing = tuple(said(*each) for each in _missing(given, path, secrets))
-        imported = _imported(given, path, secrets)
+        missing = tuple(finding(*problem) for problem in _missing_input(source, path, secrets))
+        imported = _import(source, path, secrets)
     except RefusedSecrets as error:
-        return SecretsSource(path, tuple(said(each.message, each.cure) for each in error.findings), missing=missing)
+        return SecretsSource(
+            path, tuple(finding(problem.message, problem.cure) for problem in error.findings), missing=missing
+        )
     except UnicodeDecodeError:
-        return SecretsSource(path, (said("is not UTF-8 text", "make it with `talosctl gen secrets`"),))
+        return SecretsSource(path, (finding("is not UTF-8 text", "generate it with `talosctl gen secrets`"),))
     except OSError as error:
-        inside = "" if error.filename in (None, str(path)) else f"{Path(error.filename).name} "
-        return SecretsSource(path, (said(f"{inside}cannot be read: {error.strerror}", "make it readable"),))
+        file_name = "" if error.filename in (None, str(path)) else f"{Path(error.filename).name} "
+        return SecretsSource(path, (finding(f"{file_name}cannot be read: {error.strerror}", "make it readable"),))
     if imported is None:
         return SecretsSource(path, missing=missing)
-    warnings = tuple(said(each.message, each.cure) for each in imported.warnings)
-    serves_as_it_is = given != STORED and path.is_file() and not imported.is_converted
-    text = "" if missing or serves_as_it_is else write_secrets_yaml(imported.bundle)
-    # A kubeadm PKI has no CA of Talos: another one is made at each reading.
-    authorities = [imported.bundle.k8s, *([] if path.is_dir() else [imported.bundle.os])]
-    return SecretsSource(path, (), warnings, missing, frozenset(encoded(each.crt) for each in authorities), text)
+    warnings = tuple(finding(problem.message, problem.cure) for problem in imported.warnings)
+    is_usable_directly = source != STORED and path.is_file() and not imported.is_converted
+    text = "" if missing or is_usable_directly else write_secrets_yaml(imported.bundle)
+    # A kubeadm PKI has no Talos CA, so a new one is generated on every read.
+    cas = [imported.bundle.k8s, *([] if path.is_dir() else [imported.bundle.os])]
+    return SecretsSource(path, (), warnings, missing, frozenset(encoded(ca.crt) for ca in cas), text)
 
 
 def pki_files(folder: Path) -> dict[str, str]:
-    """Return the texts of a kubeadm PKI directory by name, as far as they are there; raises OSError."""
-    # What stands around the PEM text may be in any encoding.
-    found = {name: folder / name for name in pki.FILES}
-    return {name: path.read_text(errors="surrogateescape") for name, path in found.items() if path.is_file()}
+    """Read the files that exist in a kubeadm PKI directory, keyed by name. Raises OSError."""
+    # Text outside the PEM blocks may be in any encoding.
+    paths = {name: folder / name for name in pki.FILES}
+    return {name: path.read_text(errors="surrogateescape") for name, path in paths.items() if path.is_file()}
 
 
-def _missing(given: str, path: Path, secrets: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
-    if given == STORED:
+def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
+    if source == STORED:
         if STORED not in secrets:
-            message = "is no secret of this stack, and a new cluster needs it"
-            yield message, "make it with `talos-stacks kubeadm import` before the first `pulumi up`"
+            message = "is not a secret of this stack, but a new cluster needs it"
+            yield message, "set it with `talos-stacks kubeadm import` before the first `pulumi up`"
     elif not path.exists():
-        yield "is missing, and a new cluster needs it", "bring it before the first `pulumi up`"
+        yield "is missing, but a new cluster needs it", "provide it before the first `pulumi up`"
     elif path.is_dir() and TOKEN not in secrets:
-        message = f"is a kubeadm PKI, and a new cluster needs a bootstrap token beside it, the secret {TOKEN}"
+        message = f"is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in the secret {TOKEN}"
         yield message, f"set it with `pulumi config set --secret {TOKEN}`"
 
 
-def _imported(given: str, path: Path, secrets: Mapping[str, str | None]) -> Imported | None:
-    """Return what is there and can be read."""
-    if given == STORED:
+def _import(source: str, path: Path, secrets: Mapping[str, str | None]) -> Imported | None:
+    """Import the secrets, or return None if they are missing or cannot be decrypted."""
+    if source == STORED:
         stored = secrets.get(STORED)
         return None if stored is None else import_secrets_yaml(stored)
     if path.is_dir():
         return pki.import_pki(pki_files(path), secrets.get(TOKEN))
     if not path.exists():
         return None
-    if not path.is_file():  # a pipe would wait for a writer, and give what it has to the first reader only
-        raise RefusedSecrets([refusal("", "is not a regular file", "write it into one")])
+    if not path.is_file():  # a pipe would block, and only its first reader would get the content
+        raise RefusedSecrets([refusal("", "is not a regular file", "save the secrets to a regular file")])
     return import_secrets_yaml(path.read_text(encoding="utf-8-sig"))

@@ -1,4 +1,4 @@
-"""Writes values as the YAML of this project's files: two spaces, comments above what they are about."""
+"""Write YAML in the style of this project's stack files and patches: two-space indents, comments above their keys."""
 
 import json
 import re
@@ -12,7 +12,7 @@ from talos_stacks.topology.schema import CLUSTER_KEY
 
 _WIDTH = 116
 _TEMPLATE = re.compile(r"\{[{%#]")
-_SHORT = re.compile(r"[^,\[\]{}\n#]*")
+_FLOW_SAFE = re.compile(r"[^,\[\]{}\n#]*")
 
 
 @dataclass(frozen=True)
@@ -25,16 +25,16 @@ class Noted:
 
 @dataclass(frozen=True)
 class Blank:
-    """A value that only a person can say. It is written as nothing, which `check` refuses."""
+    """A value that the user must fill in. It is written as null, which `check` rejects."""
 
     what: str
     stand_in: Any = None
-    """What is taken in its place, to look at the rest."""
+    """The placeholder that lets the rest of the file be validated."""
 
 
 @dataclass(frozen=True)
 class Secret:
-    """A secret of the stack, which a template asks for."""
+    """A reference to a stack secret, written as a call of the template function ``secret``."""
 
     name: str
 
@@ -49,7 +49,7 @@ def block(values: Mapping[str, Any], indent: str = "") -> Iterator[str]:
 
 
 def stack_file(about: Iterable[str], cluster: Mapping[str, Any]) -> str:
-    """Return the text of a stack file; ``about`` are comments above it."""
+    """Return the text of a stack file, with ``about`` as header comments."""
     head = [
         "# yaml-language-server: $schema=docs/stack.schema.json",
         *(line for text in about for line in comment(text)),
@@ -76,9 +76,9 @@ def _entry(key: str, value: Any, indent: str) -> Iterator[str]:
 
 
 def _list(key: str, values: Sequence[Any], indent: str) -> Iterator[str]:
-    texts = ["{" if isinstance(each, Mapping | list | tuple) else _scalar(each, "") for each in values]
+    texts = ["{" if isinstance(value, Mapping | list | tuple) else _scalar(value, "") for value in values]
     line = f"{key} [{', '.join(texts)}]"
-    if len(line) <= _WIDTH and all(map(_SHORT.fullmatch, texts)):
+    if len(line) <= _WIDTH and all(map(_FLOW_SAFE.fullmatch, texts)):
         yield line
         return
     yield key

@@ -1,1 +1,1 @@
-"""Benchmarks of previews and bring-ups in the lab, beside floors that no program on the same engine can be below."""
+"""Benchmarks that run in the lab. Each compares with a floor: a lower bound for any Pulumi program of that size."""

@@ -1,9 +1,8 @@
-"""The longest chain of waits in a bring-up, from the lab's journal: what no program could make shorter.
+"""Compute the critical path of a cluster's creation or upgrade from the lab's journal. No program can be faster.
 
-Machines work side by side, so their waits count once, the longest: from its configuration a machine installs, reboots
-and boots. Then come the waits that follow from each other: from the bootstrap etcd starts, the other control planes
-join it one after the other, each API server and each kubelet comes up. Between the two lies what is the program's own:
-the time in which a machine waits for its configuration, and the ready bootstrap node for the bootstrap.
+Machines install, reboot and boot in parallel, so only the slowest counts. The steps after the bootstrap are
+sequential: etcd starts, the other control plane nodes join one at a time, and the API servers and kubelets start.
+The time that a machine waits for its config or for the bootstrap call is the program's overhead, and is excluded.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,51 +12,52 @@ from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.machine.durations import PULL, UPGRADE
 
 _UP = ("etcd-up", "etcd-voting", "apiserver-up", "kubelet-joined")
-"""After the last of these the cluster has all that its gate asks for."""
+"""The health gate can pass after the last of these events."""
 
 
 @dataclass(frozen=True)
 class Chain:
-    """Real seconds. ``installing``: the longest time from a configuration to the end of the boot that follows it;
-    ``joining``: from the bootstrap to the last machine that is up."""
+    """The critical path of a cluster's creation, in real seconds."""
 
     installing: float
+    """The longest time from applying a machine's config to the end of its next boot."""
     joining: float
+    """The time from the bootstrap until the last machine is up."""
 
     @property
     def seconds(self) -> float:
-        """The whole chain."""
+        """The length of the whole path."""
         return self.installing + self.joining
 
 
 def chain(entries: Sequence[Entry], speed: float) -> Chain:
-    """Measure the chain; ``speed`` is how many of the journal's seconds pass in a real one."""
-    configured, running = _first(entries, "configuration"), _first(entries, "running")
+    """Return the critical path of a cluster's creation. ``speed`` is simulated seconds per real second."""
+    configured, running = _first_times(entries, "configuration"), _first_times(entries, "running")
     if not running or configured.keys() - running.keys():
-        raise ValueError("the journal shows no finished bring-up: a machine was configured and never ran")
+        raise ValueError("the journal has no complete cluster creation: a machine was configured but never started")
     installing = max(running[machine] - at for machine, at in configured.items())
-    (bootstrap,) = _first(entries, "etcd-bootstrap").values()
+    (bootstrap,) = _first_times(entries, "etcd-bootstrap").values()
     up = max(entry["at"] for entry in entries if entry["event"] in _UP)
     return Chain(installing / speed, (up - bootstrap) / speed)
 
 
 def upgrading(entries: Sequence[Entry], speed: float) -> float:
-    """Return the real seconds of the longest chain of machines of which each began when the one before was back.
+    """Return the critical path of an upgrade in real seconds: the longest series of machines that did not overlap.
 
-    Each counts from the start of its installer until it has joined again. Before them all pull their image, at once.
+    A machine counts from the start of its installer until it has rejoined. All machines first pull the image at once.
     """
-    chains: list[tuple[float, float]] = []  # when each ends, and how long it is
-    for machine, installed in sorted(_first(entries, "installed").items(), key=lambda each: each[1]):
+    chains: list[tuple[float, float]] = []  # end time and length
+    for machine, installed in sorted(_first_times(entries, "installed").items(), key=lambda item: item[1]):
         up = [entry["at"] for entry in entries if entry["machine"] == machine and entry["event"] in ("running", *_UP)]
         begin, end = installed - UPGRADE, max(up)
-        before = max((length for over, length in chains if over <= begin), default=PULL)
+        before = max((length for previous_end, length in chains if previous_end <= begin), default=PULL)
         chains.append((end, before + end - begin))
     return max(length for _, length in chains) / speed
 
 
-def _first(entries: Iterable[Entry], event: str) -> dict[str, float]:
-    found: dict[str, float] = {}
+def _first_times(entries: Iterable[Entry], event: str) -> dict[str, float]:
+    times: dict[str, float] = {}
     for entry in entries:
         if entry["event"] == event:
-            found.setdefault(entry["machine"], entry["at"])
-    return found
+            times.setdefault(entry["machine"], entry["at"])
+    return times

@@ -1,4 +1,4 @@
-"""What no program of this size can be below: one that registers as many resources, and does nothing else."""
+"""Generate the floors: Pulumi programs that register a given number of resources and do nothing else."""
 
 import sys
 from pathlib import Path
@@ -23,20 +23,20 @@ for number in range({count}):
 
 
 def components(count: int) -> str:
-    """Return a program that registers so many components without properties, and nothing else."""
+    """Return a program that registers ``count`` components without properties."""
     return _COMPONENTS.format(count=count)
 
 
 def mixed(resources: int, custom: int, factory: str) -> str:
-    """Return a program whose resources are trivial too, but ``custom`` of them the Talos plugin's own.
+    """Return a program with trivial resources, of which ``custom`` belong to the Talos provider.
 
-    They are what costs the plugin least: schematics of the same few characters.
+    Those are empty schematics, the provider's cheapest resource.
     """
     return components(resources - custom) + _CUSTOM.format(count=custom - 1, factory=factory)
 
 
 def bare_project(folder: Path, program: str) -> Path:
-    """Write a project with this program."""
+    """Write a Pulumi project that runs ``program``."""
     folder.mkdir()
     runtime = {"name": "python", "options": {"toolchain": "pip", "virtualenv": sys.prefix}}
     project = {"name": f"bench-{folder.name}", "runtime": runtime, "main": "__main__.py"}

@@ -1,35 +1,35 @@
-"""What a command costs: wall time, and CPU time and peak memory of each kind of process that takes part.
+"""Measure a command's wall time, and the CPU time and peak memory of each kind of process that it involves.
 
-Read from /proc while it runs. A process's CPU time is that of its last sample, so up to one pace of it is missed.
+The values are sampled from /proc, so up to one sample interval of a process's CPU time is missed.
 """
 
 import os
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-PACE = 0.03
+SAMPLE_INTERVAL = 0.03
 """Seconds between two samples."""
 _TICKS = os.sysconf("SC_CLK_TCK")
 _KINDS: tuple[tuple[str, str], ...] = (
-    ("languagehost", "program"),
+    ("pulumi_cli/language_host.py", "program"),
     ("pulumi-language-", "program"),
-    ("-m provider", "own provider"),
+    ("talos_stacks.lifecycle.provider", "lifecycle provider"),
     ("talos_stacks.simulator.fake_providers", "plugin"),
     ("pulumi-resource-", "plugin"),
-    ("talos_stacks.simulator.simulation", "world"),
+    ("talos_stacks.simulator.simulation", "simulator"),
     ("/etcd", "etcd"),
     ("/pulumi", "engine"),
 )
-"""The first text that a command line holds names the kind of its process."""
+"""Command line substrings, and the kind of process that each identifies. The first match wins."""
 
 
 @dataclass
 class Use:
-    """Of the processes of one kind: CPU time of all in seconds, peak resident memory of the largest in MB."""
+    """The resource usage of one kind of process: total CPU seconds, and the largest peak RSS in MB."""
 
     cpu: float = 0.0
     memory: float = 0.0
@@ -37,7 +37,7 @@ class Use:
 
 @dataclass
 class Cost:
-    """What one command cost. ``uses`` by kind: engine, program, plugin, own provider, world, etcd."""
+    """The cost of one command. ``uses`` is keyed by the kinds in ``_KINDS``."""
 
     wall: float
     uses: dict[str, Use] = field(default_factory=dict)
@@ -45,38 +45,40 @@ class Cost:
 
 
 class CommandError(Exception):
-    """A measured command failed; the text ends with what it printed."""
+    """A measured command failed. The message ends with its output."""
 
 
-def run(command: Sequence[str], environment: Mapping[str, str], beside: Sequence[int] = (), pace: float = PACE) -> Cost:
-    """Run ``command`` and measure it with its descendants; ``beside`` are roots of other processes that take part."""
-    began = time.monotonic()
+def run(
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    beside: Sequence[int] = (),
+    interval: float = SAMPLE_INTERVAL,
+) -> Cost:
+    """Run and measure ``command`` and its descendants. ``beside`` holds the PIDs of other process trees to include."""
+    start = time.monotonic()
     process = subprocess.Popen(
         command, env=dict(environment), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL
     )
-    with _Sampler([process.pid, *beside], pace) as sampler:
+    with _Sampler([process.pid, *beside], interval) as sampler:
         output = process.communicate()[0].decode(errors="replace")
-        wall = time.monotonic() - began
+        wall = time.monotonic() - start
     if process.returncode:
-        raise CommandError(f"{' '.join(command)} ended with {process.returncode}:\n{output[-4000:]}")
+        raise CommandError(f"{' '.join(command)} exited with code {process.returncode}:\n{output[-4000:]}")
     return Cost(wall, sampler.uses(), output)
 
 
-def measured(work: Callable[[], object], pid: int) -> Cost:
-    """Do ``work`` in this process, and measure the process ``pid`` that does it in the end."""
-    with _Sampler([pid]) as sampler:
-        began = time.monotonic()
-        work()
-        wall = time.monotonic() - began
-    return Cost(wall, sampler.uses())
+def classify(command_line: str) -> str | None:
+    """Return the kind of process that a command line starts, or None if it is not measured."""
+    program = " ".join(command_line.split()[:4])
+    return next((kind for text, kind in _KINDS if text in program), None)
 
 
 class _Sampler:
-    """Looks at some processes and their descendants until it is left."""
+    """A context manager that samples some processes and their descendants."""
 
-    def __init__(self, roots: Sequence[int], pace: float = PACE) -> None:
-        self._roots, self._pace = roots, pace
-        self._over = threading.Event()
+    def __init__(self, roots: Sequence[int], interval: float = SAMPLE_INTERVAL) -> None:
+        self._roots, self._interval = roots, interval
+        self._stopped = threading.Event()
         self._kinds: dict[int, str] = {}
         self._cpu: dict[int, tuple[float, float]] = {}
         self._memory: dict[int, float] = {}
@@ -84,57 +86,57 @@ class _Sampler:
         self._thread = threading.Thread(target=self._watch, daemon=True)
 
     def __enter__(self) -> "_Sampler":
-        self._look()
+        self._sample()
         self._thread.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self._stopped.set()
         self._thread.join()
-        self._look()
+        self._sample()
 
     def uses(self) -> dict[str, Use]:
-        """Return what was seen, by kind."""
-        found: dict[str, Use] = {}
+        """Return the usage so far, by kind."""
+        uses: dict[str, Use] = {}
         for pid, (first, last) in self._cpu.items():
-            use = found.setdefault(self._kinds[pid], Use())
+            use = uses.setdefault(self._kinds[pid], Use())
             use.cpu += last - first
             use.memory = max(use.memory, self._memory[pid])
-        return found
+        return uses
 
     def _watch(self) -> None:
-        while not self._over.wait(self._pace):
-            self._look()
+        while not self._stopped.wait(self._interval):
+            self._sample()
 
-    def _look(self) -> None:
-        for pid in self._family():
+    def _sample(self) -> None:
+        for pid in self._process_tree():
             kind = _kind(pid)
             if kind is None:
                 continue
             try:
-                cpu, memory = _cpu(pid), _peak(pid)
+                cpu, memory = _cpu(pid), _peak_memory(pid)
             except (OSError, ValueError, IndexError):
-                continue  # it has just ended
-            if self._kinds.get(pid) != kind:  # new, or has become another program
-                before = 0.0 if self._thread.is_alive() else cpu  # what was there at first has a past of its own
+                continue  # it just exited
+            if self._kinds.get(pid) != kind:  # a new process, or one that called exec
+                before = 0.0 if self._thread.is_alive() else cpu  # exclude CPU time from before the measurement
                 self._kinds[pid], self._cpu[pid] = kind, (before, cpu)
             self._cpu[pid] = (self._cpu[pid][0], cpu)
             self._memory[pid] = memory
 
-    def _family(self) -> list[int]:
-        """Return the roots and their descendants. Only processes that are new are asked for their parents."""
-        there = {int(entry) for entry in os.listdir("/proc") if entry.isdigit()}  # noqa: PTH208 - numbers, not paths
-        parents = {pid: parent for pid, parent in self._parents.items() if pid in there}
-        for pid in there - parents.keys():
+    def _process_tree(self) -> list[int]:
+        """Return the roots and their descendants. Parent PIDs are cached."""
+        running = {int(entry) for entry in os.listdir("/proc") if entry.isdigit()}  # noqa: PTH208 - numbers, not paths
+        parents = {pid: parent for pid, parent in self._parents.items() if pid in running}
+        for pid in running - parents.keys():
             try:
                 parents[pid] = int(_stat(pid)[1])
             except (OSError, ValueError, IndexError):
-                continue  # it has just ended
+                continue  # it just exited
         self._parents = parents
-        family = [pid for pid in self._roots if pid in there]
-        for pid in family:
-            family += [child for child, parent in parents.items() if parent == pid]
-        return family
+        tree = [pid for pid in self._roots if pid in running]
+        for pid in tree:
+            tree += [child for child, parent in parents.items() if parent == pid]
+        return tree
 
 
 def _kind(pid: int) -> str | None:
@@ -142,8 +144,7 @@ def _kind(pid: int) -> str | None:
         line = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
     except OSError:
         return None
-    program = " ".join(line.split()[:4])
-    return next((kind for text, kind in _KINDS if text in program), None)
+    return classify(line)
 
 
 def _stat(pid: int) -> list[str]:
@@ -155,8 +156,8 @@ def _cpu(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / _TICKS
 
 
-def _peak(pid: int) -> float:
+def _peak_memory(pid: int) -> float:
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmHWM:"):
             return int(line.split()[1]) / 1000
-    raise ValueError(f"process {pid} has ended")
+    raise ValueError(f"process {pid} has exited")

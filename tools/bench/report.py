@@ -1,4 +1,4 @@
-"""The measurements as Markdown, between two comments of docs/benchmarks.md; the prose around them is a person's."""
+"""Write the preview and creation results as Markdown tables. Text outside the markers is preserved."""
 
 import os
 import platform
@@ -14,79 +14,84 @@ from tools.bench.processes import Cost
 from tools.bench.sections import replace_section
 
 _BEGIN, _END = "<!-- {plugins}: written by make bench -->", "<!-- end of {plugins} -->"
-KINDS = ("engine", "program", "plugin", "own provider")
-"""The processes of a preview."""
-_PREVIEW, _UP = 200, 50
-"""The sizes of clusters that the goals speak of, in nodes."""
-_FLOOR, _MEMORY, _CHAIN = 1.5, 250, 1.3
+KINDS = ("engine", "program", "plugin", "lifecycle provider")
+"""The kinds of processes that run during a preview."""
+_PREVIEW_NODES, _UP_NODES = 200, 50
+"""The cluster sizes that the goals apply to."""
+_MAX_FLOOR_RATIO, _MAX_MEMORY, _MAX_PATH_RATIO = 1.5, 250, 1.3
 
 
 def write(path: Path, measurements: Sequence[Measurement], rounds: int, speed: float) -> None:
-    """Put the tables where they were, or at the end."""
-    plugins = "real plugin" if real_plugins() else "stand-in"
+    """Replace or append the tables."""
+    plugins = "real plugin" if real_plugins() else "fake plugin"
     begin, end = _BEGIN.format(plugins=plugins), _END.format(plugins=plugins)
     replace_section(path, begin, end, tables(measurements, rounds, speed))
 
 
 def tables(measurements: Sequence[Measurement], rounds: int, speed: float) -> str:
-    """Return all tables, with what was measured on."""
-    found = [_machine(rounds, speed), _previews(measurements), _ups(measurements)]
-    if reached := list(goals(measurements)):
-        found.append(_table(["goal", "measured", "reached"], reached))
-    return "\n\n".join(found)
+    """Return all tables, after a description of the test environment."""
+    sections = [_environment(rounds, speed), _preview_table(measurements), _up_table(measurements)]
+    if goal_rows := list(goals(measurements)):
+        sections.append(_table(["goal", "measured", "met"], goal_rows))
+    return "\n\n".join(sections)
 
 
-def _machine(rounds: int, speed: float) -> str:
+def _environment(rounds: int, speed: float) -> str:
     versions = [f"pulumi {TOOLS['pulumi'].version}", f"SDK {metadata.version('pulumi')}"]
     versions += [f"Python {platform.python_version()}", f"Linux {platform.release().split('-')[0]}"]
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1e9
-    load = f"load average at the end {os.getloadavg()[2]:.1f}" if sys.platform != "win32" else ""
-    plugin = "the real Talos plugin" if real_plugins() else "the lab's stand-in for the Talos plugin"
+    load = f"final load average {os.getloadavg()[2]:.1f}" if sys.platform != "win32" else ""
+    plugin = "the real Talos plugin" if real_plugins() else "the lab's fake Talos plugin"
     return (
         f"With {plugin}, {', '.join(versions)}; {os.cpu_count()} cores, {memory:.0f} GB; medians of {rounds}; "
-        f"simulated time {speed:g} times as fast as real time; {load}. CPU in seconds, peak memory in MB."
+        f"simulated at {speed:g} times real speed; {load}. CPU time in seconds, peak memory in MB."
     )
 
 
-def _previews(measurements: Sequence[Measurement]) -> str:
+def _preview_table(measurements: Sequence[Measurement]) -> str:
     head = ["nodes", "resources", "stack", "preview", "floor", "preview / floor"]
-    head += ["floor: same kinds", "preview / same kinds"]
+    head += ["mixed floor", "preview / mixed floor"]
     rows = []
-    for one in measurements:
-        for name, previews in (("new", one.new), ("living", one.living)):
-            row = [str(one.nodes), f"{one.resources}, {one.custom} custom", name, f"{wall(previews.cluster):.2f} s"]
+    for result in measurements:
+        for name, previews in (("new", result.new), ("deployed", result.deployed)):
+            row = [
+                str(result.nodes),
+                f"{result.resources}, {result.custom} custom",
+                name,
+                f"{wall(previews.cluster):.2f} s",
+            ]
             row += [f"{wall(previews.bare):.2f} s", f"**{previews.ratio:.2f}**"]
             row += [f"{wall(previews.mixed):.2f} s", f"{previews.ratio_to_mixed:.2f}"]
             rows.append(row + _uses(previews))
-    return _table([*head, *KINDS, "floor's engine", "floor's program"], rows)
+    return _table([*head, *KINDS, "floor: engine", "floor: program"], rows)
 
 
 def _uses(previews: Previews) -> list[str]:
-    ours = [_use(previews.cluster, kind) for kind in KINDS]
-    return [*ours, *(_use(previews.bare, kind) for kind in ("engine", "program"))]
+    cluster = [_use(previews.cluster, kind) for kind in KINDS]
+    return [*cluster, *(_use(previews.bare, kind) for kind in ("engine", "program"))]
 
 
-def _ups(measurements: Sequence[Measurement]) -> str:
-    head = ["nodes", "up", "chain: installing", "chain: joining", "up / chain", "floor: up of resources"]
-    kinds = [*KINDS, "world", "etcd"]
+def _up_table(measurements: Sequence[Measurement]) -> str:
+    head = ["nodes", "up", "critical path: install", "critical path: join", "up / critical path", "floor: up"]
+    kinds = [*KINDS, "simulator", "etcd"]
     rows = [
         [
-            str(one.nodes),
-            f"{one.up.wall:.1f} s",
-            f"{one.chain.installing:.1f} s",
-            f"{one.chain.joining:.1f} s",
-            f"**{one.up.wall / one.chain.seconds:.2f}**",
-            f"{one.bare_up.wall:.1f} s",
-            *(_use([one.up], kind) for kind in kinds),
+            str(result.nodes),
+            f"{result.up.wall:.1f} s",
+            f"{result.chain.installing:.1f} s",
+            f"{result.chain.joining:.1f} s",
+            f"**{result.up.wall / result.chain.seconds:.2f}**",
+            f"{result.bare_up.wall:.1f} s",
+            *(_use([result.up], kind) for kind in kinds),
         ]
-        for one in measurements
+        for result in measurements
     ]
     return _table([*head, *kinds], rows)
 
 
 def _use(costs: list[Cost], kind: str) -> str:
-    found = use(costs, kind)
-    return f"{found.cpu:.1f} s, {found.memory:.0f} MB" if found.memory else "-"
+    usage = use(costs, kind)
+    return f"{usage.cpu:.1f} s, {usage.memory:.0f} MB" if usage.memory else "-"
 
 
 def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
@@ -95,20 +100,28 @@ def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 
 def goals(measurements: Sequence[Measurement]) -> Iterator[tuple[str, str, str]]:
-    """Yield each goal whose size was measured, what was measured, and whether it is reached."""
-    sizes = {one.nodes: one for one in measurements}
-    if found := sizes.get(_PREVIEW):
-        ratios = found.new.ratio, found.living.ratio
-        said = f"{ratios[0]:.2f} (new), {ratios[1]:.2f} (living)"
-        yield f"preview of {_PREVIEW} nodes at most {_FLOOR} times the floor", said, _reached(max(ratios) <= _FLOOR)
-        costs = [*found.new.cluster, *found.living.cluster]
+    """Yield the description, result and verdict of each goal whose cluster size was measured."""
+    sizes = {result.nodes: result for result in measurements}
+    if result := sizes.get(_PREVIEW_NODES):
+        ratios = result.new.ratio, result.deployed.ratio
+        measured = f"{ratios[0]:.2f} (new), {ratios[1]:.2f} (deployed)"
+        yield (
+            f"preview of {_PREVIEW_NODES} nodes at most {_MAX_FLOOR_RATIO} times the floor",
+            measured,
+            _verdict(max(ratios) <= _MAX_FLOOR_RATIO),
+        )
+        costs = [*result.new.cluster, *result.deployed.cluster]
         memory, kind = max((use(costs, kind).memory, kind) for kind in KINDS)
-        said = f"{memory:.0f} MB, the {kind}"
-        yield f"under {_MEMORY} MB in any process at preview", said, _reached(memory < _MEMORY)
-    if found := sizes.get(_UP):
-        ratio = found.up.wall / found.chain.seconds
-        yield f"up of {_UP} nodes within {_CHAIN} times the longest chain", f"{ratio:.2f}", _reached(ratio <= _CHAIN)
+        measured = f"{memory:.0f} MB ({kind})"
+        yield f"under {_MAX_MEMORY} MB per process during a preview", measured, _verdict(memory < _MAX_MEMORY)
+    if result := sizes.get(_UP_NODES):
+        ratio = result.up.wall / result.chain.seconds
+        yield (
+            f"up of {_UP_NODES} nodes at most {_MAX_PATH_RATIO} times the critical path",
+            f"{ratio:.2f}",
+            _verdict(ratio <= _MAX_PATH_RATIO),
+        )
 
 
-def _reached(yes: bool) -> str:
-    return "yes" if yes else "no"
+def _verdict(is_met: bool) -> str:
+    return "yes" if is_met else "no"

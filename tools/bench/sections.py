@@ -1,11 +1,15 @@
-"""Generated sections of docs/benchmarks.md."""
+"""Update the generated sections of docs/reference/performance.md."""
 
 from pathlib import Path
+
+from tools import ROOT
+
+DOCUMENT = ROOT / "docs" / "reference" / "performance.md"
 
 
 def replace_section(document: Path, begin: str, end: str, content: str) -> None:
     """Put the content between the two markers, or append it with the markers if the document has none."""
-    text = document.read_text(encoding="utf-8") if document.exists() else "# Benchmarks\n"
-    before, found, rest = text.partition(begin)
-    head, tail = (before, rest.partition(end)[2]) if found else (f"{before.rstrip()}\n\n", "\n")
+    text = document.read_text(encoding="utf-8") if document.exists() else "# Performance\n"
+    before, marker, rest = text.partition(begin)
+    head, tail = (before, rest.partition(end)[2]) if marker else (f"{before.rstrip()}\n\n", "\n")
     document.write_text(f"{head}{begin}\n{content}\n{end}{tail}", encoding="utf-8")

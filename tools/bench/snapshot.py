@@ -1,4 +1,4 @@
-"""``python -m tools.bench.snapshot``: time an etcd snapshot against `talosctl etcd snapshot`, from the same server."""
+"""Benchmark an etcd snapshot against `talosctl etcd snapshot`, downloading from the same server."""
 
 import argparse
 import asyncio
@@ -34,13 +34,13 @@ from tools.bench.snapshot_server import serving
 BEGIN, END = "<!-- snapshot: written by make bench -->", "<!-- end of snapshot -->"
 TALOSCTL = "`talosctl etcd snapshot`"
 TRANSFER = "download, hash check, encryption and write"
-COMMAND = "`talos-stacks etcd snapshot`, with the start of Python"
-_OWN_ADDRESS = "127.99.0.11"
+COMMAND = "`talos-stacks etcd snapshot`, including Python startup"
+_LOCAL_ADDRESS = "127.99.0.11"
 
 
 @dataclass(frozen=True)
 class Target:
-    """A control plane, and the talosconfig for it."""
+    """A control plane node and its talosconfig."""
 
     address: str
     talosconfig: Path
@@ -83,8 +83,8 @@ class Downloads:
     def transfer(self) -> None:
         """Take the snapshot in this process, whose modules are loaded already."""
         credentials, place = running.talosconfig(self._target.talosconfig), Place(".", self._folder)
-        taken = take("bench", [self._target], credentials, place, [self._recipient], patience=Patience(), name="own")
-        self.size = asyncio.run(taken).size
+        download = take("bench", [self._target], credentials, place, [self._recipient], patience=Patience(), name="own")
+        self.size = asyncio.run(download).size
         (self._folder / "own").unlink()
 
     def command(self) -> None:
@@ -102,10 +102,10 @@ class Downloads:
 
 
 def measure(downloads: Downloads, rounds: int) -> dict[str, float]:
-    """Return the median seconds of each way. They alternate, so that load affects all alike; round 0 warms up."""
-    ways = {TALOSCTL: downloads.talosctl, TRANSFER: downloads.transfer, COMMAND: downloads.command}
-    seconds = [{name: _seconds(download) for name, download in ways.items()} for _ in range(rounds + 1)]
-    return {name: statistics.median(round_[name] for round_ in seconds[1:]) for name in ways}
+    """Return each method's median time. The methods alternate, so that load affects them equally. Round 0 warms up."""
+    methods = {TALOSCTL: downloads.talosctl, TRANSFER: downloads.transfer, COMMAND: downloads.command}
+    seconds = [{name: _seconds(download) for name, download in methods.items()} for _ in range(rounds + 1)]
+    return {name: statistics.median(round_[name] for round_ in seconds[1:]) for name in methods}
 
 
 def _seconds(download: Callable[[], None]) -> float:
@@ -115,18 +115,18 @@ def _seconds(download: Callable[[], None]) -> float:
 
 
 def table(seconds: dict[str, float], size: int, source: str) -> str:
-    """Return the results as Markdown, with the load of this computer."""
+    """Return the results as Markdown, with this machine's load average."""
     rows = [f"| {name} | {value:.2f} s | {value / seconds[TALOSCTL]:.2f} |" for name, value in seconds.items()]
     setting = f"{size / 1e6:.0f} MB from {source}; {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}."
-    return "\n".join([setting, "", "| | median | times talosctl |", "| --- | ---: | ---: |", *rows])
+    return "\n".join([setting, "", "| method | median | relative to talosctl |", "| --- | ---: | ---: |", *rows])
 
 
 @contextlib.contextmanager
-def _own_target(folder: Path, size: int) -> Iterator[Target]:
+def _local_target(folder: Path, size: int) -> Iterator[Target]:
     ca, file = generate_secrets("v1.13").os, folder / "talosconfig"
     file.write_text(talosconfig("bench", ca.crt, client_certificate(ca, "os:etcd:backup")))
-    with serving(_OWN_ADDRESS, Authority(ca.crt.encode(), ca.key.encode()), size):
-        yield Target(_OWN_ADDRESS, file)
+    with serving(_LOCAL_ADDRESS, Authority(ca.crt.encode(), ca.key.encode()), size):
+        yield Target(_LOCAL_ADDRESS, file)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -134,7 +134,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = _parser()
     options = parser.parse_args(arguments)
     if bool(options.talosconfig) != bool(options.node):
-        parser.error("--talosconfig and --node go together")
+        parser.error("--talosconfig and --node must be used together")
     if options.rounds < 1 or options.megabytes < 1:
         parser.error("--rounds and --megabytes must be 1 or more")
     if not shutil.which("talosctl"):
@@ -157,7 +157,7 @@ def _results(options: argparse.Namespace) -> str:
         if options.node:
             target, source = Target(str(options.node), options.talosconfig.resolve()), "a real control plane"
         else:
-            target = stack.enter_context(_own_target(folder, options.megabytes * 10**6))
+            target = stack.enter_context(_local_target(folder, options.megabytes * 10**6))
             source = "the benchmark's server"
         downloads = Downloads(target, folder)
         return table(measure(downloads, options.rounds), downloads.size, source)

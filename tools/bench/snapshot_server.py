@@ -1,6 +1,6 @@
-"""A control plane that streams a snapshot as Talos does, one 1 KiB message per HTTP/2 frame, at almost no cost.
+"""A fast fake control plane node that streams a snapshot as Talos does, with one 1 KiB message per HTTP/2 frame.
 
-The frames are encoded in advance and written past h2, so the client is the bottleneck of a download.
+The frames are encoded in advance and bypass h2, so that the client is the bottleneck of a download.
 """
 
 import asyncio
@@ -18,12 +18,12 @@ from google.protobuf.empty_pb2 import Empty
 from google.protobuf.message import Message
 from grpclib.const import Cardinality, Handler
 from grpclib.server import Server
-from talos_stacks.clients.talos.gen.common_pb2 import Data
 
 from talos_stacks.clients.talos.client import PORT
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.framing import data_frames
 from talos_stacks.clients.talos.gen import machine_pb2
+from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.machinery.pki import SERVER
 from talos_stacks.simulator.machine.pki import Authority, server_context
 
@@ -35,14 +35,14 @@ _SERVICE = "/machine.MachineService"
 
 @contextlib.contextmanager
 def serving(address: str, authority: Authority, size: int) -> Iterator[None]:
-    """Serve a snapshot of about ``size`` bytes from another process. Raises OSError if the port is not free."""
+    """Serve a snapshot of about ``size`` bytes from a subprocess. Raises OSError if the port is in use."""
     context = multiprocessing.get_context("spawn")
-    ours, theirs = context.Pipe()
-    process = context.Process(target=_run, args=(address, authority, size, theirs), daemon=True)
+    parent_end, child_end = context.Pipe()
+    process = context.Process(target=_run, args=(address, authority, size, child_end), daemon=True)
     process.start()
-    theirs.close()
+    child_end.close()
     try:
-        if error := ours.recv():
+        if error := parent_end.recv():
             raise error
         yield
     finally:
@@ -59,7 +59,7 @@ def _run(address: str, authority: Authority, size: int, parent: Connection) -> N
             parent.send(error)
             return
         parent.send(None)
-        await asyncio.to_thread(parent.poll, None)  # returns when the parent has gone
+        await asyncio.to_thread(parent.poll, None)  # returns when the parent exits
 
     asyncio.run(serve())
 
@@ -81,7 +81,7 @@ def _empty_database() -> bytes:
 
 
 class _ControlPlane:
-    """The leader of an etcd with one member."""
+    """The Talos API of a node that leads a single-member etcd."""
 
     def __init__(self, size: int) -> None:
         database = _empty_database()
@@ -131,10 +131,10 @@ class _ControlPlane:
             raw._transport.write(frames)
 
 
-def _constant(request: type[Message], answer: Message) -> Handler:
-    return Handler(partial(_answer, answer), Cardinality.UNARY_UNARY, request, type(answer))
+def _constant(request: type[Message], response: Message) -> Handler:
+    return Handler(partial(_respond, response), Cardinality.UNARY_UNARY, request, type(response))
 
 
-async def _answer(answer: Message, stream: Any) -> None:
+async def _respond(response: Message, stream: Any) -> None:
     await stream.recv_message()
-    await stream.send_message(answer)
+    await stream.send_message(response)

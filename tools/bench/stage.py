@@ -1,4 +1,4 @@
-"""Where the measurements take place: a lab of its own in a temporary folder, and the engine in it."""
+"""Run Pulumi commands in a temporary lab, and measure them."""
 
 import os
 import subprocess
@@ -17,17 +17,19 @@ from tools.bench import processes, topologies
 from tools.bench.processes import Cost
 
 BARE = "bare"
-"""The stack of the bare program."""
+"""The stack name of the floor programs."""
 _QUIET = ("--non-interactive", "--suppress-outputs", "--suppress-progress", "--color=never")
 
 
 class Stage:
-    """One lab with the machines of one topology. Every command is measured inside it, the world beside it."""
+    """A lab with the machines of one topology. Each measurement includes the simulator's processes."""
 
-    def __init__(self, folder: Path, topology: dict[str, Any], pace: float = processes.PACE) -> None:
-        """Write the project of the topology; nothing runs yet. Processes are sampled every ``pace`` seconds."""
+    def __init__(
+        self, folder: Path, topology: dict[str, Any], sample_interval: float = processes.SAMPLE_INTERVAL
+    ) -> None:
+        """Write the project. Processes are sampled every ``sample_interval`` seconds."""
         self.folder = folder
-        self.pace = pace
+        self.sample_interval = sample_interval
         self.topology = topology
         self.project = folder / "project"
         topologies.write(self.project, topology)
@@ -35,54 +37,56 @@ class Stage:
         self._engine = str(binary(PULUMI, lambda _: None))
 
     def start(self) -> None:
-        """Start the world, with an empty Pulumi stack in it."""
+        """Start the simulator and create an empty stack."""
         self._lab("start", topologies.STACK)
 
     def rewrite(self) -> None:
-        """Write the stack file anew, after a change of the topology, and let the lab read it."""
+        """Rewrite the stack file after a change to ``topology``, and reload it in the lab."""
         topologies.write_stack(self.project, self.topology)
         self.start()
 
     def down(self) -> None:
-        """End the world and remove what it left."""
+        """Stop the simulator and remove its files."""
         self._lab("down", topologies.STACK)
 
     def preview(self, project: Path | None = None) -> Cost:
-        """Preview, as `make preview` does."""
+        """Run a preview as `make preview` does."""
         return self.pulumi("preview", *_QUIET, project=project, PULUMI_SKIP_CHECKPOINTS="true")
 
     def up(self, project: Path | None = None) -> Cost:
-        """Bring the stack up."""
+        """Run `pulumi up`."""
         return self.pulumi("up", "--yes", "--skip-preview", *_QUIET, project=project)
 
     def pulumi(self, *arguments: str, project: Path | None = None, **variables: str) -> Cost:
-        """Run the engine on a project: the cluster's, unless another one is given."""
+        """Run Pulumi on ``project``, which defaults to the cluster's."""
         stack = BARE if project else topologies.STACK
         command = [self._engine, "--cwd", str(project or self.run.project), *arguments, "--stack", stack]
-        return processes.run(entering(self.run, command), self.environment() | variables, self.world(), self.pace)
+        return processes.run(
+            entering(self.run, command), self.environment() | variables, self.simulator_pids(), self.sample_interval
+        )
 
     def environment(self) -> dict[str, str]:
-        """Return the environment inside; compiled modules are kept, as they are wherever nobody forbids it."""
+        """Return the lab's environment with bytecode caching enabled, as it is for users."""
         return {name: value for name, value in self.run.environment().items() if name != "PYTHONDONTWRITEBYTECODE"}
 
-    def world(self) -> tuple[int, ...]:
-        """Return the process of the world."""
+    def simulator_pids(self) -> tuple[int, ...]:
+        """Return the simulator's PID, or an empty tuple if it is not running."""
         pid = self.run.settings().get("pid")
         return (int(pid),) if pid else ()
 
     def _lab(self, *arguments: str) -> None:
         command = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments]
         environment = os.environ | {"LAB_HOME": str(self.run.home)}
-        ended = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-        if ended.returncode:
-            raise processes.CommandError(f"lab {' '.join(arguments)}:\n{ended.stdout}{ended.stderr}")
+        result = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise processes.CommandError(f"lab {' '.join(arguments)}:\n{result.stdout}{result.stderr}")
 
 
 @contextmanager
-def staged(nodes: int, pace: float = processes.PACE) -> Iterator[Stage]:
-    """Provide a stage with that many machines, and take it down in every case."""
+def staged(nodes: int, sample_interval: float = processes.SAMPLE_INTERVAL) -> Iterator[Stage]:
+    """Start a lab with ``nodes`` machines, and stop it on exit."""
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        stage = Stage(Path(folder), topologies.cluster(nodes), pace)
+        stage = Stage(Path(folder), topologies.cluster(nodes), sample_interval)
         stage.start()
         try:
             yield stage

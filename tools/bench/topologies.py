@@ -1,4 +1,4 @@
-"""Generated stacks: bare metal on loopback addresses, so that they also run where namespaces are not allowed."""
+"""Generate bare-metal stacks on loopback addresses, which also work where network namespaces are not allowed."""
 
 import sys
 from pathlib import Path
@@ -10,15 +10,15 @@ from tools import ROOT
 
 STACK = "bench"
 LARGE = 50
-"""Nodes; from this size on there are five control planes."""
+"""The number of nodes from which a cluster has five control plane nodes."""
 _DISK = {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}
 
 
 def cluster(nodes: int) -> dict[str, Any]:
-    """Return the topology of a cluster with three or five control planes and workers for the rest."""
+    """Return a topology with three or five control plane nodes. The other nodes are workers."""
     if nodes <= 3:
-        raise ValueError(f"{nodes} nodes: a benchmark has three control planes and at least one worker")
-    planes = 5 if nodes >= LARGE else 3
+        raise ValueError(f"{nodes} nodes are too few: a benchmark needs three control plane nodes and a worker")
+    control_planes = 5 if nodes >= LARGE else 3
     return {
         "name": STACK,
         "versions": {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"},
@@ -27,8 +27,8 @@ def cluster(nodes: int) -> dict[str, Any]:
         "imageFactory": "https://127.20.0.2:8443",
         "images": {"default": {"extensions": ["siderolabs/iscsi-tools", "siderolabs/util-linux-tools"]}},
         "platform": {"kind": "bare-metal"},
-        "nodes": [_node("controlplane", number) for number in range(1, planes + 1)]
-        + [_node("worker", number) for number in range(1, nodes - planes + 1)],
+        "nodes": [_node("controlplane", number) for number in range(1, control_planes + 1)]
+        + [_node("worker", number) for number in range(1, nodes - control_planes + 1)],
     }
 
 
@@ -38,13 +38,13 @@ def _node(role: str, number: int) -> dict[str, Any]:
 
 
 def write(folder: Path, topology: dict[str, Any]) -> None:
-    """Write a project whose program is this checkout's."""
+    """Write a project that runs this checkout's program."""
     project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
     project["main"] = str(ROOT)
     project["runtime"]["options"]["virtualenv"] = sys.prefix
     folder.mkdir(parents=True)
     (folder / "Pulumi.yaml").write_text(yaml.safe_dump(project))
-    (folder / "patches").symlink_to(ROOT / "patches")  # which `talos-stacks` looks for beside the stack file
+    (folder / "patches").symlink_to(ROOT / "patches")  # `talos-stacks` expects them next to the stack file
     write_stack(folder, topology)
 
 

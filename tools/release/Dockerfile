@@ -1,14 +1,14 @@
-# The program with its engine and plugins, for pipelines: docker build -f tools/release/Dockerfile -t talos-stacks .
-# A project is mounted at /project; `pulumi` and `talos-stacks` run there as nobody in particular.
+# talos-stacks with Pulumi and its plugins, for CI: docker build -f tools/release/Dockerfile -t talos-stacks .
+# Mount a project at /project. `pulumi` and `talos-stacks` run there as an unprivileged user.
 FROM pulumi/pulumi-python-3.13:3.274.1
 
-# The checkout is lent, not copied: its secrets.yaml and its keys would stay in a layer of the image.
+# Bind-mount the checkout. Copying it would leave its secrets.yaml and keys in an image layer.
 RUN --mount=type=bind,target=/source,rw \
     python -m venv /program \
  && /program/bin/pip install --no-cache-dir --require-hashes --requirement /source/requirements.txt \
  && /program/bin/pip install --no-cache-dir --no-deps /source
 
-# The plugins of the packages that are installed above, so that no run fetches any.
+# Install the plugins that match the Python packages above, so that Pulumi downloads nothing at run time.
 ENV PULUMI_HOME=/pulumi
 RUN plugin() { pulumi plugin install resource "$1" "$(/program/bin/pip show "$2" | sed -n 's/^Version: //p')" $3; } \
  && plugin talos pulumiverse-talos "--server github://api.github.com/pulumiverse" \

@@ -1,1 +1,1 @@
-"""What is made of the program for those who have no checkout: docs/releasing.md."""
+"""Build the release artifacts: the wheel, the container image and the air-gapped bundle."""

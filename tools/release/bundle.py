@@ -1,7 +1,7 @@
-"""``python -m tools.release.bundle WHEELS ARCHIVE``: what a machine without a way to the Internet needs, in one archive.
+"""Build an archive for air-gapped installation: ``python -m tools.release.bundle WHEELS ARCHIVE``.
 
-In it: the wheels of the folder, the programs that would be built there, the provider plugins that the engine would
-fetch, as far as they are on this machine, and ``install``, which puts all of it in its place for one user.
+It contains the wheels, the tools that would otherwise be built, the provider plugins that are installed on this
+machine, and the script ``install``, which installs all of them for one user.
 """
 
 import shutil
@@ -20,14 +20,14 @@ NAME = "talos-stacks-offline"
 
 
 def fill(root: Path, wheels: Path) -> Iterator[str]:
-    """Put all of it into a new folder; yield a line for each thing that is not there."""
+    """Copy the bundle's contents into a new directory. Yield a message for each missing item."""
     shutil.copytree(wheels, root / "wheels", ignore=shutil.ignore_patterns(".*"))
     shutil.copy(Path(__file__).with_name("install"), root)
     for tool in TOOLS:
         if program := installed(tool):
             _copy(program, root / "tools" / f"{tool.name}-{tool.version}" / tool.name)
         else:
-            yield f"{tool.name}: `make tools` builds it"
+            yield f"{tool.name}: run `make tools` to build it"
     if host := shutil.which("pulumi-language-python"):
         for program in Path(host).parent.glob("pulumi-language-python*"):
             _copy(program, root / "programs" / program.name)
@@ -36,11 +36,11 @@ def fill(root: Path, wheels: Path) -> Iterator[str]:
         if program := find(name):
             _copy(program, root / "plugins" / f"resource-{name}-v{version}" / f"pulumi-resource-{name}")
         else:
-            yield f"plugin {name} {version}: install it here first, as docs/operations.md says under Plugins"
+            yield f"plugin {name} {version}: install it on this machine first (docs/operations.md, Plugins)"
 
 
 def bundle(wheels: Path, archive: Path) -> Iterator[str]:
-    """Write the archive; yield a line for each thing that is not in it."""
+    """Write the archive. Yield a message for each missing item."""
     with tempfile.TemporaryDirectory() as folder:
         yield from fill(Path(folder, NAME), wheels)
         archive.parent.mkdir(parents=True, exist_ok=True)
@@ -48,12 +48,12 @@ def bundle(wheels: Path, archive: Path) -> Iterator[str]:
             tar.add(Path(folder, NAME), NAME)
 
 
-def _copy(program: Path, to: Path) -> None:
-    to.parent.mkdir(parents=True, exist_ok=True)
-    shutil.copy(program, to)
+def _copy(program: Path, target: Path) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    shutil.copy(program, target)
 
 
 if __name__ == "__main__":
     for missing in bundle(Path(sys.argv[1]), Path(sys.argv[2])):
-        print(f"not in it: {missing}")  # noqa: T201
-    print(f"==> {sys.argv[2]}; unpack it there, then run {NAME}/install")  # noqa: T201
+        print(f"not included: {missing}")  # noqa: T201
+    print(f"==> {sys.argv[2]}; unpack it on the target machine, then run {NAME}/install")  # noqa: T201

@@ -1,4 +1,4 @@
-"""kube-proxy, CoreDNS and the CNI: they run in the cluster already, and Talos leaves them as they are."""
+"""Convert the settings for kube-proxy, CoreDNS and the CNI. They already run, and Talos must leave them unchanged."""
 
 from talos_stacks.migration.kubeadm.cni import cni
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Transcript
@@ -30,41 +30,43 @@ _COREFILE = """.:53 {
     reload
     loadbalance
 }"""
-"""What kubeadm writes (its phase addons/dns); before 1.32 without the lines that disable a part of the cache."""
+"""The Corefile from kubeadm's phase addons/dns. Before 1.32 it has no ``disable`` lines."""
 
 
 def addons(existing: Existing, out: Transcript) -> None:
-    """Keep Talos's own away where the cluster has them."""
+    """Disable Talos's own add-ons where the cluster already has them."""
     network = out.stack.setdefault("network", {})
-    network["cni"] = Noted("none", ("The CNI that runs stays; Talos installs none beside it.",))
-    stays = "kubeadm's stays as it is, where there is one. To let Talos run it, delete its DaemonSet first."
-    network["kubeProxy"] = Noted(False, (stays,))
+    network["cni"] = Noted("none", ("The existing CNI stays. Talos does not install another.",))
+    note = "kubeadm's kube-proxy, if any, stays unchanged. To let Talos manage it, delete its DaemonSet first."
+    network["kubeProxy"] = Noted(False, (note,))
     cni(existing, out)
     kube_proxy(existing, out)
-    _dns(existing, out)
+    _convert_dns(existing, out)
 
 
-def _dns(existing: Existing, out: Transcript) -> None:
-    """Leave CoreDNS to Talos only where it is as kubeadm made it: its next upgrade would write another Corefile."""
-    given, found = existing.configuration, existing.one(COREFILE)
-    place = found.place() if found else given.place("dns")
-    if not given.has_dns:
-        place = given.place("dns", "disabled")
-    elif found and _words(found.value["text"]) in _own_corefiles(given.dns_domain):
-        out.change(place, "", "CoreDNS stays as it is until you hand it over to Talos (docs/kubeadm.md, Afterwards)")
+def _convert_dns(existing: Existing, out: Transcript) -> None:
+    """Let Talos manage CoreDNS only if the Corefile is kubeadm's default, because a Kubernetes upgrade replaces it."""
+    config, corefile = existing.configuration, existing.one(COREFILE)
+    location = corefile.place() if corefile else config.place("dns")
+    if not config.has_dns:
+        location = config.place("dns", "disabled")
+    elif corefile and _words(corefile.value["text"]) in _default_corefiles(config.dns_domain):
+        out.change(
+            location, "", "CoreDNS stays unchanged until you hand it over to Talos (docs/kubeadm.md, Afterwards)"
+        )
         return
-    note = "The cluster's DNS stays as it is: Talos would write its own Corefile when it upgrades Kubernetes."
+    note = "The existing CoreDNS stays. Otherwise Talos would replace the Corefile when it upgrades Kubernetes."
     out.patch(CONTROL_PLANES, ("cluster", "coreDNS", "disabled"), True, note)
-    why = "was not handed in, and may be none of kubeadm's"
-    if found or not given.has_dns:
-        why = "is none of kubeadm's"
-    out.change(place, "", f"the Corefile {why}: CoreDNS stays yours, to be upgraded by you (cluster.coreDNS.disabled)")
+    why = "was not provided and may be customized"
+    if corefile or not config.has_dns:
+        why = "is not kubeadm's default"
+    out.change(location, "", f"the Corefile {why}, so you must upgrade CoreDNS yourself (cluster.coreDNS.disabled)")
 
 
-def _own_corefiles(domain: str) -> tuple[list[str], ...]:
+def _default_corefiles(domain: str) -> tuple[list[str], ...]:
     text = _COREFILE.replace("DOMAIN", domain)
     older = [line for line in text.replace("cache 30 {", "cache 30").splitlines() if "disable" not in line]
-    del older[older.index("    cache 30") + 1]  # the brace that closed it
+    del older[older.index("    cache 30") + 1]  # the closing brace
     return _words(text), _words("\n".join(older))
 
 

@@ -1,4 +1,4 @@
-"""The CNI that runs: what the nodes have to let in from each other for it."""
+"""Detect the running CNI, and set the ports that it needs open between nodes."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -11,33 +11,36 @@ LISTS: Mapping[str, Mapping[str, str]] = {
     "/apis/apps/v1/daemonsets": {},
     "/apis/crd.projectcalico.org/v1/ippools": {},
 }
-"""What tells it in a living cluster, beside kubeadm's own: queries by path."""
+"""The API lists that identify the CNI in a running cluster: query parameters by path."""
 _CILIUM, _FLANNEL, _CALICO = "cilium", "kube-flannel-ds", "calico-node"
-_PLACE = "network.cniPorts of the stack file"
+_TARGET = "network.cniPorts in the stack file"
 
 
 def cni(existing: Existing, out: Transcript) -> None:
-    """Write the ports of one that is known; without them a stack lets in what Cilium sends."""
-    agents = {str((each.value.get("metadata") or {}).get("name")): each for each in existing.all("DaemonSet")}
+    """Set ``network.cniPorts`` for a known CNI. Without that key, a stack opens Cilium's ports."""
+    agents = {
+        str((daemon_set.value.get("metadata") or {}).get("name")): daemon_set
+        for daemon_set in existing.all("DaemonSet")
+    }
     pools = existing.all("IPPool")
     if agent := agents.get(_CILIUM):
-        out.carry(agent.place(), "", "its ports are open where the stack file has no network.cniPorts")
+        out.carry(agent.place(), "", "its ports are open by default, without network.cniPorts")
     elif agent := agents.get(_FLANNEL):
         out.stack["network"]["cniPorts"] = {"udp": [8472]}
-        out.carry(agent.place(), "", _PLACE)
+        out.carry(agent.place(), "", _TARGET)
     elif (agent := agents.get(_CALICO)) and pools:
-        out.stack["network"]["cniPorts"] = _of_calico(pools)
-        out.carry(agent.place(), "", f"{_PLACE}, by its pools of addresses")
+        out.stack["network"]["cniPorts"] = _calico_ports(pools)
+        out.carry(agent.place(), "", f"{_TARGET}, derived from its IPPools")
     elif agent:
-        why = "hand in its IPPools, which say whether pods talk in IPIP or VXLAN, or write network.cniPorts yourself"
+        why = "pass its IPPools, which show whether it uses IPIP or VXLAN, or set network.cniPorts yourself"
         out.change(agent.place(), "", why)
 
 
-def _of_calico(pools: list[Object]) -> dict[str, Any]:
-    """BGP and Typha run whatever the pools use."""
+def _calico_ports(pools: list[Object]) -> dict[str, Any]:
+    """Return Calico's ports. BGP and Typha are needed with any encapsulation."""
 
-    def some(mode: str) -> bool:
+    def is_enabled(mode: str) -> bool:
         return any((pool.value.get("spec") or {}).get(mode, "Never") != "Never" for pool in pools)
 
-    udp = {"udp": [4789]} if some("vxlanMode") else {}
-    return {"tcp": [179, 5473], **udp, **({"ipip": True} if some("ipipMode") else {})}
+    udp = {"udp": [4789]} if is_enabled("vxlanMode") else {}
+    return {"tcp": [179, 5473], **udp, **({"ipip": True} if is_enabled("ipipMode") else {})}

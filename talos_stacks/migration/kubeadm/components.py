@@ -1,4 +1,4 @@
-"""The components of the control plane: their arguments, environments and volumes in Talos's words."""
+"""Convert the flags, environment variables, volumes and resources of a control plane component."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -12,24 +12,25 @@ from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Tra
 from talos_stacks.migration.kubeadm.effective_args import Running
 
 Special = Mapping[str, Callable[[tuple[Argument, ...]], object]]
-"""Arguments that need more than to be carried over, by their names."""
+"""Handlers for the flags that cannot simply be copied, by flag name."""
 
-_JOINED = frozenset(
+_COMMA_SEPARATED = frozenset(
     (
         *("api-audiences", "authorization-mode", "cors-allowed-origins", "disable-admission-plugins"),
         *("enable-admission-plugins", "feature-gates", "oidc-required-claim", "oidc-signing-algs", "runtime-config"),
         "tls-cipher-suites",
     )
 )
-"""Arguments of which several are the same as one with commas."""
+"""Flags for which repeating the flag equals one comma-separated value."""
+MISSING_HOST_PATH = "is a host path that does not exist on Talos"
 _PASSWORD = re.compile(r"://[^/@]*:[^/@]+@")
 _SECRET = re.compile(r"(?i)passw|secret|token|credential|_key$")
-_OWN_FILE = "bring the file with machine.files below /var, and mount it, in a patch of your own; then waive this"
+_MOUNT_HINT = "add and mount the file in your own patch (machine.files, under /var), then waive this"
 
 
 @dataclass(frozen=True)
 class Carrier:
-    """Carries one component over. ``replaced`` are paths of files that Talos has its own of."""
+    """Converts one component. ``replaced`` holds the paths of files that Talos provides itself."""
 
     running: Running
     out: Transcript
@@ -37,84 +38,84 @@ class Carrier:
     replaced: frozenset[str] = frozenset()
 
     def carry(self) -> None:
-        """Carry everything, or say what cannot be."""
+        """Convert every setting, and report those that Talos does not support."""
         for name, arguments in self.running.arguments.items():
-            self.special.get(name, self._argument)(arguments)
+            self.special.get(name, self._convert_argument)(arguments)
         for volume in self.running.volumes:
-            self._volume(volume)
+            self._convert_volume(volume)
         for variable in self.running.variables:
-            self._variable(variable)
-        self._resources()
+            self._convert_variable(variable)
+        self._convert_resources()
 
-    def _argument(self, arguments: tuple[Argument, ...]) -> None:
+    def _convert_argument(self, arguments: tuple[Argument, ...]) -> None:
         section, (first, *_) = self.running.section, arguments
         waiver = f"{section}.{first.name}"
-        if first.name in OWN[section]:  # of all releases: an upgrade may follow
-            message = f"is --{first.name}, which Talos sets itself: with another one {SECTIONS[section]} does not start"
-            cure = "take it out of the cluster first, or waive it to take Talos's"
+        if first.name in OWN[section]:  # the flags of all Talos releases, because an upgrade may follow
+            message = f"overrides --{first.name}, which Talos sets itself, so {SECTIONS[section]} would not start"
+            cure = "remove the flag from the cluster first, or waive this to use Talos's value"
             self.out.refuse(first.place, first.value, message, cure, waiver)
-        elif first.name != "etcd-prefix" and any(each.value.startswith("/") for each in arguments):
-            self.out.refuse(
-                first.place, first.value, "is a path of the machine, which Talos has not", _OWN_FILE, waiver
-            )
+        elif first.name != "etcd-prefix" and any(argument.value.startswith("/") for argument in arguments):
+            self.out.refuse(first.place, first.value, MISSING_HOST_PATH, _MOUNT_HINT, waiver)
         else:
             carry_argument(section, arguments, self.out)
 
-    def _resources(self) -> None:
-        """Carry what somebody has given a component in its manifest; etcd is no pod on Talos."""
-        section, given = self.running.section, self.running.resources
-        if not given:
+    def _convert_resources(self) -> None:
+        """Convert resource requests and limits that were edited in the manifest."""
+        section, resources = self.running.section, self.running.resources
+        if not resources:
             return
-        shown = ", ".join(f"{kind} {name} {each}" for kind, values in given.items() for name, each in values.items())
+        summary = ", ".join(
+            f"{kind} {name} {amount}" for kind, amounts in resources.items() for name, amount in amounts.items()
+        )
         if section == "etcd":
-            self.out.change(self.running.place, shown, "etcd is no pod on Talos, and has what it needs")
+            self.out.change(self.running.place, summary, "dropped because etcd runs as a system service on Talos")
             return
-        self.out.patch(CONTROL_PLANES, ("cluster", section, "resources"), given)
-        self.out.carry(self.running.place, shown, f"cluster.{section}.resources, edited by hand in the manifest")
+        self.out.patch(CONTROL_PLANES, ("cluster", section, "resources"), resources)
+        self.out.carry(self.running.place, summary, f"cluster.{section}.resources, manually edited in the manifest")
 
-    def _volume(self, volume: Volume) -> None:
+    def _convert_volume(self, volume: Volume) -> None:
         if any(f"{path}/".startswith(f"{volume.mount_path.rstrip('/')}/") for path in self.replaced):
-            self.out.change(volume.place, volume.host_path, "is not mounted: Talos has its own")
+            self.out.change(volume.place, volume.host_path, "not mounted because Talos provides its own file")
             return
-        message = f"is mounted as {volume.name}, and Talos has no such path"
+        message = f"is mounted as {volume.name} but does not exist on Talos"
         name = f"{self.running.section}.extraVolumes.{volume.name}"
-        self.out.refuse(volume.place, volume.host_path, message, _OWN_FILE, name)
+        self.out.refuse(volume.place, volume.host_path, message, _MOUNT_HINT, name)
 
-    def _variable(self, variable: Variable) -> None:
+    def _convert_variable(self, variable: Variable) -> None:
         section, name = self.running.section, f"{self.running.section}.extraEnvs.{variable.name}"
         if variable.value is None:
-            cure = "give it a value, or waive it to leave it out"
-            self.out.refuse(variable.place, variable.name, "comes from elsewhere (valueFrom)", cure, name)
+            cure = "set a literal value, or waive this to drop the variable"
+            self.out.refuse(variable.place, variable.name, "uses valueFrom, which Talos does not support", cure, name)
         elif section == "etcd":
-            cure = "take it out, or waive it to leave it out"
-            self.out.refuse(variable.place, variable.name, "is a variable, and etcd gets none on Talos", cure, name)
+            cure = "remove it, or waive this to drop the variable"
+            message = "is an environment variable, which cannot be set for etcd on Talos"
+            self.out.refuse(variable.place, variable.name, message, cure, name)
         elif _PASSWORD.search(variable.value) or _SECRET.search(variable.name):
-            cure = 'ask for it with {{ secret("...") | flow }} in a patch of your own, and waive this'
-            self.out.refuse(
-                variable.place, variable.name, "holds what looks like a secret, which no file may have", cure, name
-            )
+            cure = 'set it with {{ secret("...") | flow }} in your own patch, then waive this'
+            message = "appears to contain a secret, which must not be written to a file"
+            self.out.refuse(variable.place, variable.name, message, cure, name)
         else:
             self.out.patch(CONTROL_PLANES, ("cluster", section, "env", variable.name), variable.value)
             self.out.carry(variable.place, variable.name, f"cluster.{section}.env")
 
 
 def carry_argument(section: str, arguments: tuple[Argument, ...], out: Transcript, *notes: str) -> None:
-    """Carry an argument over as it is; several of one name stand in a list, or with commas between them."""
-    first, values = arguments[0], [each.value for each in arguments]
+    """Copy a flag to ``extraArgs``. A repeated flag becomes a list or a comma-separated value."""
+    first, values = arguments[0], [argument.value for argument in arguments]
     value: str | list[str] = ",".join(values)
-    if len(values) > 1 and first.name not in _JOINED:
+    if len(values) > 1 and first.name not in _COMMA_SEPARATED:
         value = values
         if release_of(out.stack["versions"]["talos"]) < LISTS_IN_ARGS:
-            message = f"are all --{first.name}, of which this Talos takes one"
-            cure = "name Talos v1.13.6 or newer with --talos, or waive it to keep the first alone"
+            message = f"are multiple values for --{first.name}, but this Talos version accepts only one"
+            cure = "choose Talos v1.13.6 or newer with --talos, or waive this to keep only the first value"
             out.refuse(first.place, ", ".join(values), message, cure, f"{section}.{first.name}")
             value = values[0]
     out.patch(CONTROL_PLANES, ("cluster", section, "extraArgs", first.name), value, *notes)
-    edited = ", edited by hand in the manifest" if first.by_hand else ""
+    edited = ", manually edited in the manifest" if first.by_hand else ""
     out.carry(first.place, value, f"cluster.{section}.extraArgs.{first.name}{edited}")
 
 
 def contradicts(argument: Argument, field: str, out: Transcript) -> None:
-    """Refuse a network that only one component has: Services and pods of one cluster would get addresses of two."""
-    message = f"is --{argument.name}, and {field} says another network"
-    out.refuse(argument.place, argument.value, message, "find out which one is right, and make them equal")
+    """Reject a subnet flag that differs from the ClusterConfiguration, which would split the cluster's network."""
+    message = f"is the value of --{argument.name}, but {field} has a different subnet"
+    out.refuse(argument.place, argument.value, message, "set both to the subnet that the cluster uses")

@@ -1,10 +1,10 @@
-"""kubeadm's ClusterConfiguration, typed: v1beta3 and v1beta4 as one, with the place of everything."""
+"""Parse kubeadm's ClusterConfiguration (v1beta3 or v1beta4), and keep the location of each value."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from talos_stacks.findings import Finding, FindingsError, Place, near, show
+from talos_stacks.findings import Finding, FindingsError, Place, join_names, near, show
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import Object
 
@@ -15,12 +15,12 @@ SECTIONS = {
     "scheduler": "kube-scheduler",
     "etcd": "etcd",
 }
-"""What ClusterConfiguration and Talos call a component, and its program."""
+"""The binary of each component, keyed by its section name in the ClusterConfiguration and in Talos."""
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
 _COMPONENT = frozenset({"extraArgs", "extraVolumes", "extraEnvs"})
 _IMAGE = frozenset({"imageRepository", "imageTag"})
 _ETCD = {"dataDir", "extraArgs", "extraEnvs", "serverCertSANs", "peerCertSANs", *_IMAGE}
-_KNOWN: dict[tuple[str, ...], frozenset[str]] = {
+_KNOWN_FIELDS: dict[tuple[str, ...], frozenset[str]] = {
     (): frozenset(
         (
             *("apiVersion", "kind", "apiServer", "caCertificateValidityPeriod", "certificateValidityPeriod"),
@@ -42,18 +42,18 @@ _KNOWN: dict[tuple[str, ...], frozenset[str]] = {
 
 @dataclass(frozen=True)
 class Argument:
-    """One argument of a component, without its dashes."""
+    """A command-line flag of a component. ``name`` has no leading dashes."""
 
     name: str
     value: str
     place: Place
     by_hand: bool = False
-    """Whether only the static pod's manifest has it so."""
+    """Whether the value comes from a manual edit of the static pod manifest."""
 
 
 @dataclass(frozen=True)
 class Volume:
-    """A path of the machine in a component's pod."""
+    """A hostPath volume of a component's pod."""
 
     name: str
     host_path: str
@@ -63,7 +63,7 @@ class Volume:
 
 @dataclass(frozen=True)
 class Variable:
-    """An environment variable; ``value`` is None where it comes from elsewhere."""
+    """An environment variable. ``value`` is None if it uses ``valueFrom``."""
 
     name: str
     value: str | None = field(repr=False)
@@ -72,7 +72,7 @@ class Variable:
 
 @dataclass(frozen=True)
 class Component:
-    """What somebody has said of a component."""
+    """The extraArgs, extraVolumes and extraEnvs of a component."""
 
     arguments: tuple[Argument, ...] = ()
     volumes: tuple[Volume, ...] = ()
@@ -80,17 +80,16 @@ class Component:
 
 
 class ClusterConfiguration:
-    """A ClusterConfiguration; what it leaves out has kubeadm's defaults. Raises FindingsError for what it cannot be."""
+    """A ClusterConfiguration with kubeadm's defaults filled in. Raises FindingsError with all errors at once."""
 
-    def __init__(self, read: Object) -> None:
-        """Read all of it, and tell all that is wrong at once."""
-        self._read = read
+    def __init__(self, document: Object) -> None:
+        self._document = document
         self._findings: list[Finding] = []
-        version = str(read.value.get("apiVersion"))
+        version = str(document.value.get("apiVersion"))
         if version not in _VERSIONS:
-            cure = "bring it to a newer one with `kubeadm config migrate`"
-            message = f"{show(version)} is none of {', '.join(_VERSIONS)}"
-            raise FindingsError([Finding(read.place("apiVersion"), message, cure)])
+            cure = "convert it with `kubeadm config migrate`"
+            message = f"{show(version)} is not supported, only {join_names(_VERSIONS)} are"
+            raise FindingsError([Finding(document.place("apiVersion"), message, cure)])
         self.kubernetes_version = self.text("kubernetesVersion")
         self.cluster_name = self.text("clusterName") or "kubernetes"
         self.endpoint = self.text("controlPlaneEndpoint")
@@ -105,25 +104,25 @@ class ClusterConfiguration:
         self.external_etcd = self._get(dict, "etcd", "external")
         self.external_endpoints = tuple(map(str, self._get(list, "etcd", "external", "endpoints")))
         self.components = {name: self._component(name) for name in SECTIONS}
-        self._findings += self._unknown()
+        self._findings += self._unknown_fields()
         if self._findings:
             raise FindingsError(self._findings)
 
     def place(self, *path: str | int) -> Place:
-        """Where something of it is in the input."""
-        return self._read.place(*path)
+        """Return the location of a value in the input."""
+        return self._document.place(*path)
 
     def text(self, *path: str) -> str:
-        """Return the text at a path, empty where there is none."""
+        """Return the string at a path, or "" if it is unset."""
         return self._get(str, *path)
 
     def has(self, *path: str) -> bool:
-        """Whether something is said at a path."""
+        """Return whether a path has a non-empty value."""
         return self.value(*path) not in (None, "", [], {})
 
     def value(self, *path: str | int) -> Any:
-        """Return what is said at a path; None for nothing."""
-        return get(self._read.value, *path)
+        """Return the value at a path, or None if it is unset."""
+        return get(self._document.value, *path)
 
     def _get(self, kind: type[T], *path: str) -> T:
         value = self.value(*path)
@@ -131,12 +130,12 @@ class ClusterConfiguration:
             return kind()
         if isinstance(value, kind):
             return value
-        what = {str: "text", bool: "true or false", dict: "a map", list: "a list"}[kind]
-        self._refuse(path, f"is not {what}" if "extraEnvs" in path else f"{show(value)} is not {what}")
+        expected = {str: "a string", bool: "true or false", dict: "a map", list: "a list"}[kind]
+        self._reject(path, f"is not {expected}" if "extraEnvs" in path else f"{show(value)} is not {expected}")
         return kind()
 
-    def _refuse(self, path: tuple[str | int, ...], message: str) -> None:
-        self._findings.append(Finding(self.place(*path), message, "correct it: kubeadm does not take it either"))
+    def _reject(self, path: tuple[str | int, ...], message: str) -> None:
+        self._findings.append(Finding(self.place(*path), message, "correct it, as kubeadm rejects it too"))
 
     def _component(self, name: str) -> Component:
         path = ("etcd", "local") if name == "etcd" else (name,)
@@ -144,45 +143,47 @@ class ClusterConfiguration:
             tuple(self._arguments((*path, "extraArgs"))),
             tuple(self._volumes((*path, "extraVolumes"))),
             tuple(
-                Variable(str(each.get("name")), None if "valueFrom" in each else str(each.get("value", "")), place)
-                for place, each in self._entries((*path, "extraEnvs"))
+                Variable(
+                    str(entry.get("name")), None if "valueFrom" in entry else str(entry.get("value", "")), location
+                )
+                for location, entry in self._entries((*path, "extraEnvs"))
             ),
         )
 
     def _arguments(self, path: tuple[str, ...]) -> Iterator[Argument]:
-        """Yield arguments; those of v1beta3 are a map, those of v1beta4 a list in which a name may be there twice."""
-        given = self.value(*path)
-        if isinstance(given, Mapping):
-            for name, value in given.items():
-                yield Argument(name, _argument(value), self.place(*path, name))
+        """Yield the flags: a map in v1beta3, and a list that may repeat a name in v1beta4."""
+        raw = self.value(*path)
+        if isinstance(raw, Mapping):
+            for name, value in raw.items():
+                yield Argument(name, _flag_value(value), self.place(*path, name))
             return
-        for _, each in self._entries(path):
+        for _, entry in self._entries(path):
             yield Argument(
-                str(each.get("name")), _argument(each.get("value")), self.place(*path, str(each.get("name")))
+                str(entry.get("name")), _flag_value(entry.get("value")), self.place(*path, str(entry.get("name")))
             )
 
     def _volumes(self, path: tuple[str, ...]) -> Iterator[Volume]:
-        for place, each in self._entries(path):
-            yield Volume(str(each.get("name")), str(each.get("hostPath")), str(each.get("mountPath")), place)
+        for location, entry in self._entries(path):
+            yield Volume(str(entry.get("name")), str(entry.get("hostPath")), str(entry.get("mountPath")), location)
 
     def _entries(self, path: tuple[str, ...]) -> Iterator[tuple[Place, Mapping[str, Any]]]:
-        for index, each in enumerate(self._get(list, *path)):
-            if isinstance(each, Mapping) and each.get("name"):
-                yield self.place(*path, index), each
+        for index, entry in enumerate(self._get(list, *path)):
+            if isinstance(entry, Mapping) and entry.get("name"):
+                yield self.place(*path, index), entry
             else:
-                self._refuse((*path, index), "has no name")
+                self._reject((*path, index), "has no name")
 
-    def _unknown(self) -> Iterator[Finding]:
-        for path, known in _KNOWN.items():
-            given = self.value(*path)
-            if given is not None and not isinstance(given, Mapping):
-                self._refuse(path, f"{show(given)} is not a map")
+    def _unknown_fields(self) -> Iterator[Finding]:
+        for path, known in _KNOWN_FIELDS.items():
+            raw = self.value(*path)
+            if raw is not None and not isinstance(raw, Mapping):
+                self._reject(path, f"{show(raw)} is not a map")
                 continue
-            for key in given or ():
+            for key in raw or ():
                 if key not in known:
-                    message = f"{show(key)} is no field of kubeadm's{near(str(key), known)}"
-                    yield Finding(self.place(*path, str(key)), message, "correct it or take it out")
+                    message = f"{show(key)} is not a kubeadm field{near(str(key), known)}"
+                    yield Finding(self.place(*path, str(key)), message, "correct or remove it")
 
 
-def _argument(value: object) -> str:
+def _flag_value(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else "" if value is None else str(value)

@@ -1,4 +1,4 @@
-"""What kubeadm gives its components by itself (its phases control-plane and etcd)."""
+"""The default flags and resources that kubeadm gives each component, in its phases control-plane and etcd."""
 
 from talos_stacks.migration.kubeadm.configuration import ClusterConfiguration
 
@@ -78,24 +78,24 @@ RESOURCES = {
     "scheduler": {"cpu": "100m"},
     "etcd": {"cpu": "100m", "memory": "100Mi"},
 }
-"""What the pods of kubeadm request."""
+"""The default resource requests of kubeadm's static pods."""
 PER_NODE = frozenset(
     (
         *("advertise-address", "name", "listen-client-urls", "advertise-client-urls", "listen-peer-urls"),
         *("initial-advertise-peer-urls", "initial-cluster", "initial-cluster-state"),
     )
 )
-"""Arguments that are another one's on each control plane: Talos finds its own."""
+"""Flags that differ on each control plane node. Talos derives them itself."""
 
 
-def own_arguments(section: str, given: ClusterConfiguration) -> dict[str, tuple[str, ...]]:
-    """Return the arguments by their names."""
+def own_arguments(section: str, config: ClusterConfiguration) -> dict[str, tuple[str, ...]]:
+    """Return kubeadm's default flags for a component, by name."""
     values = {
-        "pki": given.certificates,
-        "domain": given.dns_domain,
-        "services": given.service_subnet,
-        "pods": given.pod_subnet,
-        "cluster": given.cluster_name,
-        "data": given.text("etcd", "local", "dataDir") or "/var/lib/etcd",
+        "pki": config.certificates,
+        "domain": config.dns_domain,
+        "services": config.service_subnet,
+        "pods": config.pod_subnet,
+        "cluster": config.cluster_name,
+        "data": config.text("etcd", "local", "dataDir") or "/var/lib/etcd",
     }
     return {name: (text.format_map(values),) for name, text in _ARGUMENTS[section].items()}

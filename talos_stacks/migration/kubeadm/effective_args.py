@@ -1,4 +1,4 @@
-"""How a component really runs, and what of that is not what its configuration gives: edits made by hand."""
+"""Work out a component's effective settings by comparing its static pods with the ClusterConfiguration."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ from talos_stacks.migration.kubeadm.static_pods import StaticPod
 
 @dataclass(frozen=True)
 class Running:
-    """What a component has beside what kubeadm gives it by itself; ``arguments`` by their names."""
+    """The settings of a component that differ from kubeadm's defaults. ``arguments`` is keyed by flag name."""
 
     section: str
     arguments: Mapping[str, tuple[Argument, ...]]
@@ -29,62 +29,62 @@ class Running:
     place: Place
 
 
-def running(section: str, given: ClusterConfiguration, pods: Sequence[StaticPod], out: Transcript) -> Running:
-    """Compare a component's pods with the configuration; without pods that is all there is to go by."""
-    component = given.components[section]
+def running(section: str, config: ClusterConfiguration, pods: Sequence[StaticPod], out: Transcript) -> Running:
+    """Return a component's effective settings. Without pods, only the ClusterConfiguration is used."""
+    component = config.components[section]
     pods = [pod for pod in pods if pod.section == section]
-    own = own_arguments(section, given)
-    found: dict[str, tuple[Argument, ...]] = {}
+    defaults = own_arguments(section, config)
+    custom: dict[str, tuple[Argument, ...]] = {}
     for name in sorted(
-        {*(each.name for each in component.arguments), *(each for pod in pods for each in pod.arguments)}
+        {*(flag.name for flag in component.arguments), *(name for pod in pods for name in pod.arguments)}
     ):
-        written = tuple(each for each in component.arguments if each.name == name)
-        arguments = written
+        configured = tuple(flag for flag in component.arguments if flag.name == name)
+        arguments = configured
         if pods and name not in PER_NODE:
-            arguments = _as_it_runs(section, name, written, own.get(name, ()), pods, out)
+            arguments = _effective_argument(section, name, configured, defaults.get(name, ()), pods, out)
         if not arguments:
             continue
-        place, values = arguments[0].place, tuple(each.value for each in arguments)
+        location, values = arguments[0].place, tuple(flag.value for flag in arguments)
         if name in PER_NODE:
-            out.change(place, values[0], "each control plane on Talos finds its own")
-        elif values == own.get(name):
-            out.carry(place, values[0], "is what kubeadm gives by itself, and needs no patch")
+            out.change(location, values[0], "Talos derives this for each control plane node")
+        elif values == defaults.get(name):
+            out.carry(location, values[0], "is kubeadm's default and needs no patch")
         else:
-            found[name] = arguments
+            custom[name] = arguments
     if not pods:
-        return Running(section, found, component.volumes, component.variables, {}, given.place(section))
+        return Running(section, custom, component.volumes, component.variables, {}, config.place(section))
     first = pods[0]
     resources = {} if first.resources == {"requests": RESOURCES[section]} else first.resources
-    return Running(section, found, _volumes(component, pods), first.variables, resources, first.place("resources"))
+    return Running(section, custom, _volumes(component, pods), first.variables, resources, first.place("resources"))
 
 
-def _as_it_runs(
+def _effective_argument(
     section: str,
     name: str,
-    written: tuple[Argument, ...],
-    own: tuple[str, ...],
+    configured: tuple[Argument, ...],
+    defaults: tuple[str, ...],
     pods: Sequence[StaticPod],
     out: Transcript,
 ) -> tuple[Argument, ...]:
-    """Return an argument as the manifests have it; nothing for one that only kubeadm has given."""
-    values = _agreed(section, name, pods, out)
-    if written and not values:
-        why = f"was taken out of the manifest of {SECTIONS[section]} by hand, and stays out"
-        out.change(written[0].place, written[0].value, why)
-    if values == (tuple(each.value for each in written) or own):
-        return written
+    """Return a flag's values from the manifests, or nothing if it is only kubeadm's default."""
+    values = _common_values(section, name, pods, out)
+    if configured and not values:
+        why = f"was manually removed from the manifest of {SECTIONS[section]} and stays unset"
+        out.change(configured[0].place, configured[0].value, why)
+    if values == (tuple(flag.value for flag in configured) or defaults):
+        return configured
     return tuple(Argument(name, value, pods[0].place(f"--{name}"), by_hand=True) for value in values)
 
 
-def _agreed(section: str, name: str, pods: Sequence[StaticPod], out: Transcript) -> tuple[str, ...]:
-    """Return the values of the first control plane; refuse others on another one."""
+def _common_values(section: str, name: str, pods: Sequence[StaticPod], out: Transcript) -> tuple[str, ...]:
+    """Return the values on the first control plane node, and reject different values on another."""
     first, *others = pods
     values = first.arguments.get(name, ())
     for other in others:
         differing = other.arguments.get(name, ())
         if differing != values:
-            message = f"is --{name} here, and {', '.join(values) or 'nothing'} in {first.file}"
-            cure = "make the control planes equal, or waive it to take the latter"
+            message = f"is the value of --{name} here, but {first.file} has {', '.join(values) or 'nothing'}"
+            cure = "use the same value on all control plane nodes, or waive this to use the latter"
             shown = ", ".join(differing) or "nothing"
             out.refuse(other.place(f"--{name}"), shown, message, cure, f"{section}.{name}.differs")
             break
@@ -93,5 +93,5 @@ def _agreed(section: str, name: str, pods: Sequence[StaticPod], out: Transcript)
 
 def _volumes(component: Component, pods: Sequence[StaticPod]) -> tuple[Volume, ...]:
     known = {volume.name for volume in component.volumes}
-    there = {volume.name: volume for pod in pods for volume in pod.volumes}
-    return (*component.volumes, *(volume for name, volume in there.items() if name not in known))
+    mounted = {volume.name: volume for pod in pods for volume in pod.volumes}
+    return (*component.volumes, *(volume for name, volume in mounted.items() if name not in known))

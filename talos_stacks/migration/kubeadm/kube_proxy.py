@@ -1,4 +1,4 @@
-"""kube-proxy: kubeadm's stays as it is, and its settings are written down for the day on which Talos runs it."""
+"""Convert kube-proxy's settings. kubeadm's DaemonSet stays, so they apply only once Talos manages kube-proxy."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -49,67 +49,71 @@ _FLAGS: Mapping[Path, str] = {
     ("oomScoreAdj",): "oom-score-adj",
     ("showHiddenMetricsForVersion",): "show-hidden-metrics-for-version",
 }
-"""Fields of KubeProxyConfiguration as arguments, which is how Talos's kube-proxy gets them."""
-_KUBEADM: Mapping[Path, tuple[str, ...]] = {
-    ("bindAddress",): ("0.0.0.0", "::"),  # noqa: S104 - it is read, and nothing listens there
+"""The flag for each KubeProxyConfiguration field. Talos configures kube-proxy with flags."""
+_KUBEADM_DEFAULTS: Mapping[Path, tuple[str, ...]] = {
+    ("bindAddress",): ("0.0.0.0", "::"),  # noqa: S104 - only compared, never bound
     ("clientConnection", "kubeconfig"): ("/var/lib/kube-proxy/kubeconfig.conf",),
 }
-"""What kubeadm itself writes."""
+"""The values that kubeadm sets by default."""
 _ZERO: tuple[object, ...] = ("", "0s", "0", 0, [], {})
-_ZERO_COUNTS = frozenset(
+_NULLABLE = frozenset(
     (
         *(("conntrack", name) for name in ("maxPerCore", "min", "tcpCloseWaitTimeout", "tcpEstablishedTimeout")),
         *(("iptables", "localhostNodePorts"), ("iptables", "masqueradeBit"), ("nftables", "masqueradeBit")),
         ("oomScoreAdj",),
     )
 )
-"""Fields that are null where they have their default: zero is a setting."""
+"""Fields whose default is null, so that zero is an explicit setting."""
 
 
 def kube_proxy(existing: Existing, out: Transcript) -> None:
-    """Find a place for every setting."""
-    given, found = existing.configuration, existing.one("KubeProxyConfiguration")
-    if not given.has_proxy:
-        out.carry(given.place("proxy", "disabled"), True, "network.kubeProxy of the stack file")
-    if found is None:
+    """Convert each kube-proxy setting, or report that it is dropped."""
+    config, document = existing.configuration, existing.one("KubeProxyConfiguration")
+    if not config.has_proxy:
+        out.carry(config.place("proxy", "disabled"), True, "network.kubeProxy in the stack file")
+    if document is None:
         return
-    if not given.has_proxy:
-        out.change(found.place(), "", "is left out: the cluster has no kube-proxy")
+    if not config.has_proxy:
+        out.change(document.place(), "", "dropped because the cluster has no kube-proxy")
         return
-    out.change(found.place(), "", "kube-proxy stays as it is, and none of Talos's own runs beside it")
-    for path, value in _settings(found.value):
-        place, shown = found.place(*path), _text(value)
+    out.change(document.place(), "", "the existing kube-proxy stays, and Talos does not start another")
+    for path, value in _settings(document.value):
+        location, text = document.place(*path), _flag_value(value)
         if path == ("mode",):
             out.patch(CONTROL_PLANES, ("cluster", "proxy", "mode"), value)
-            out.carry(place, shown, "cluster.proxy.mode, for when Talos runs kube-proxy")
-        elif path == ("clusterCIDR",) and _is_of_the_pods(shown, given):
-            out.carry(place, shown, "network.podSubnets of the stack file")
+            out.carry(location, text, "cluster.proxy.mode, used once Talos manages kube-proxy")
+        elif path == ("clusterCIDR",) and _is_pod_subnet(text, config):
+            out.carry(location, text, "network.podSubnets in the stack file")
         elif flag := _FLAGS.get(path):
-            out.patch(CONTROL_PLANES, ("cluster", "proxy", "extraArgs", flag), shown)
-            out.carry(place, shown, f"cluster.proxy.extraArgs.{flag}, for when Talos runs kube-proxy")
+            out.patch(CONTROL_PLANES, ("cluster", "proxy", "extraArgs", flag), text)
+            out.carry(location, text, f"cluster.proxy.extraArgs.{flag}, used once Talos manages kube-proxy")
         else:
-            out.change(place, shown, "ends when Talos runs kube-proxy, which has no argument for it")
+            out.change(location, text, "dropped once Talos manages kube-proxy, because it has no flag")
 
 
-def _settings(values: Mapping[str, Any], above: Path = ()) -> Iterator[tuple[Path, Any]]:
-    """Yield what is neither a default nor written by kubeadm itself."""
+def _settings(values: Mapping[str, Any], parent: Path = ()) -> Iterator[tuple[Path, Any]]:
+    """Yield the settings that differ from the defaults of kube-proxy and kubeadm."""
     for key, value in values.items():
-        path = (*above, key)
-        if path in (("kind",), ("apiVersion",), ("metadata",)) or value is None or value in _KUBEADM.get(path, ()):
+        path = (*parent, key)
+        if (
+            path in (("kind",), ("apiVersion",), ("metadata",))
+            or value is None
+            or value in _KUBEADM_DEFAULTS.get(path, ())
+        ):
             continue
         if isinstance(value, Mapping) and path not in _FLAGS:
             yield from _settings(value, path)
-        elif value not in _ZERO or path in _ZERO_COUNTS:
+        elif value not in _ZERO or path in _NULLABLE:
             yield path, value
 
 
-def _is_of_the_pods(subnets: str, given: ClusterConfiguration) -> bool:
-    return subnets.replace(" ", "") == given.pod_subnet.replace(" ", "")
+def _is_pod_subnet(subnets: str, config: ClusterConfiguration) -> bool:
+    return subnets.replace(" ", "") == config.pod_subnet.replace(" ", "")
 
 
-def _text(value: object) -> str:
+def _flag_value(value: object) -> str:
     if isinstance(value, Mapping):
-        return ",".join(f"{key}={_text(each)}" for key, each in value.items())
+        return ",".join(f"{key}={_flag_value(item)}" for key, item in value.items())
     if isinstance(value, list):
-        return ",".join(map(_text, value))
+        return ",".join(map(_flag_value, value))
     return str(value).lower() if isinstance(value, bool) else str(value)

@@ -1,4 +1,4 @@
-"""The kubelets: their configuration, which kubeadm gives to all nodes alike."""
+"""Convert the kubelet configuration, which kubeadm shares between all nodes."""
 
 import json
 from collections.abc import Mapping
@@ -6,141 +6,144 @@ from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import NOTHING
+from talos_stacks.migration.kubeadm.components import MISSING_HOST_PATH
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
 from talos_stacks.migration.kubeadm.control_plane import external_cloud
 from talos_stacks.migration.kubeadm.conversion_report import NODES, Transcript
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import Existing
 
-_KUBEADM: Mapping[str, Any] = {
+_KUBEADM_DEFAULTS: Mapping[str, Any] = {
     "healthzBindAddress": "127.0.0.1",
     "healthzPort": 10248,
     "staticPodPath": "/etc/kubernetes/manifests",
     "rotateCertificates": True,
     "logging": {"flushFrequency": 0, "verbosity": 0},
 }
-"""What kubeadm itself writes."""
-_MACHINE = frozenset(
+"""The values that kubeadm sets by default."""
+_HOST_SPECIFIC = frozenset(
     (
         *("cgroupDriver", "containerRuntimeEndpoint", "imageServiceEndpoint", "resolvConf", "volumePluginDir"),
         *("kubeReservedCgroup", "systemReservedCgroup", "enforceNodeAllocatable", "kubeletCgroups"),
         *("systemCgroups", "cgroupRoot"),
     )
 )
-"""What fits the machine that kubelet runs on; on Talos it is another one."""
+"""Fields that depend on the host's operating system. Talos sets its own values."""
 _PROTECTED = frozenset(
     (
         *("authentication", "authorization", "port", "protectKernelDefaults", "rotateCertificates", "seccompDefault"),
         "staticPodPath",
     )
 )
-"""What no machine configuration may set (ProtectedConfigurationFields)."""
-_OF_NODE = frozenset(
+"""Fields that a machine config must not set (ProtectedConfigurationFields in Talos)."""
+_PER_NODE_FLAGS = frozenset(
     (
         *("container-runtime-endpoint", "hostname-override", "node-ip", "node-labels", "pod-infra-container-image"),
         "register-with-taints",
     )
 )
-"""Arguments of one node."""
+"""Flags that are specific to one node."""
 _ZERO: tuple[object, ...] = ("0s", "", None, 0, {}, [])
 _CONFIG = ("machine", "kubelet", "extraConfig")
 
 
 def kubelet(existing: Existing, out: Transcript) -> None:
-    """Carry what somebody has set over to machine.kubelet."""
-    _arguments(existing, out)
-    found = existing.one("KubeletConfiguration")
-    if found is None:
-        place = existing.configuration.place()
-        why = "without a KubeletConfiguration, kubelets get Talos's defaults; it is in the ConfigMap kubelet-config"
-        out.change(place, "", why)
+    """Convert custom kubelet settings to ``machine.kubelet``."""
+    _convert_extra_args(existing, out)
+    document = existing.one("KubeletConfiguration")
+    if document is None:
+        location = existing.configuration.place()
+        why = "no KubeletConfiguration was provided (ConfigMap kubelet-config), so kubelets get Talos's defaults"
+        out.change(location, "", why)
         return
-    for field, value in found.value.items():
-        if field in ("kind", "apiVersion", "metadata") or _says_nothing(value) or _KUBEADM.get(field) == value:
+    for field, value in document.value.items():
+        if field in ("kind", "apiVersion", "metadata") or _is_default(value) or _KUBEADM_DEFAULTS.get(field) == value:
             continue
         if field == "clusterDNS":
-            _dns(found, existing.configuration, out)
+            _convert_cluster_dns(document, existing.configuration, out)
         elif field == "clusterDomain":
-            _domain(found, existing.configuration, out)
-        elif field in _MACHINE:
-            out.change(found.place(field), value, "is Talos's own there")
+            _convert_cluster_domain(document, existing.configuration, out)
+        elif field in _HOST_SPECIFIC:
+            out.change(document.place(field), value, "Talos sets its own value")
         elif field in _PROTECTED:
-            _protected(found, field, existing.configuration, out)
-        elif any(text.startswith("/") for text in _texts(value)):
-            message = "is a path of the machine, which Talos has not"
-            out.refuse(found.place(field), value, message, "waive it to leave it out", f"kubelet.{field}")
+            _check_protected(document, field, existing.configuration, out)
+        elif any(text.startswith("/") for text in _strings(value)):
+            out.refuse(document.place(field), value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
         else:
             out.patch(NODES, (*_CONFIG, field), value)
-            out.carry(found.place(field), value, ".".join((*_CONFIG, field)))
+            out.carry(document.place(field), value, ".".join((*_CONFIG, field)))
 
 
-def _arguments(existing: Existing, out: Transcript) -> None:
-    """Carry the arguments over that kubeadm was told when it made a node; all nodes get them."""
-    for read in (*existing.all("InitConfiguration"), *existing.all("JoinConfiguration")):
-        given = (read.value.get("nodeRegistration") or {}).get("kubeletExtraArgs") or {}
-        pairs = given.items() if isinstance(given, Mapping) else [(each["name"], each["value"]) for each in given]
+def _convert_extra_args(existing: Existing, out: Transcript) -> None:
+    """Convert the kubeletExtraArgs from ``kubeadm init`` and ``kubeadm join``. They apply to all nodes."""
+    for document in (*existing.all("InitConfiguration"), *existing.all("JoinConfiguration")):
+        extra_args = (document.value.get("nodeRegistration") or {}).get("kubeletExtraArgs") or {}
+        pairs = (
+            extra_args.items()
+            if isinstance(extra_args, Mapping)
+            else [(item["name"], item["value"]) for item in extra_args]
+        )
         for name, value in pairs:
-            place = read.place("nodeRegistration", "kubeletExtraArgs", name)
+            location = document.place("nodeRegistration", "kubeletExtraArgs", name)
             if name == "cloud-provider":
-                external_cloud(Argument(name, str(value), place), out)
-            elif name in _OF_NODE:
-                out.change(place, value, "is found by Talos, or is in the Node")
+                external_cloud(Argument(name, str(value), location), out)
+            elif name in _PER_NODE_FLAGS:
+                out.change(location, value, "is derived by Talos or taken from the Node")
             elif str(value).startswith("/"):
-                message = "is a path of the machine, which Talos has not"
-                out.refuse(place, value, message, "waive it to leave it out", f"kubelet.{name}")
+                out.refuse(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{name}")
             else:
                 out.patch(NODES, ("machine", "kubelet", "extraArgs", name), str(value))
-                out.carry(place, value, f"machine.kubelet.extraArgs.{name}")
+                out.carry(location, value, f"machine.kubelet.extraArgs.{name}")
 
 
-def _says_nothing(value: object) -> bool:
-    """Whether a whole field has its default. A number is left out then: 0 is somebody's, such as for no limit."""
+def _is_default(value: object) -> bool:
+    """Return whether a field has its default. Default numbers are omitted, so 0 is explicit, such as "no limit"."""
     return _is_empty(value) and not isinstance(value, int)
 
 
 def _is_empty(value: object) -> bool:
-    """Whether a field is written as its zero, which means the default: false says something, nothing does not."""
+    """Return whether a value is a zero value, which selects the default. ``false`` is an explicit setting."""
     if isinstance(value, Mapping):
         return all(map(_is_empty, value.values()))
     return not isinstance(value, bool) and (value in _ZERO or str(value) == "0")
 
 
-def _texts(value: object) -> list[str]:
+def _strings(value: object) -> list[str]:
     if isinstance(value, Mapping):
-        return [text for each in value.values() for text in _texts(each)]
+        return [text for item in value.values() for text in _strings(item)]
     if isinstance(value, list):
-        return [text for each in value for text in _texts(each)]
+        return [text for item in value for text in _strings(item)]
     return [value] if isinstance(value, str) else []
 
 
-def _dns(found: Object, given: ClusterConfiguration, out: Transcript) -> None:
-    """Keep a DNS address that is not the tenth of the services, which is where both look for it."""
-    servers = list(map(str, found.value["clusterDNS"]))
-    subnets = [ip_network(each.strip(), strict=False) for each in given.service_subnet.split(",")]
+def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: Transcript) -> None:
+    """Keep a custom DNS address. kubeadm and Talos both default to the tenth address of the service subnet."""
+    servers = list(map(str, document.value["clusterDNS"]))
+    subnets = [ip_network(item.strip(), strict=False) for item in config.service_subnet.split(",")]
     if set(servers) <= {str(subnet[10]) for subnet in subnets}:
-        out.carry(found.place("clusterDNS"), ", ".join(servers), "is where Talos expects it, too")
+        out.carry(document.place("clusterDNS"), ", ".join(servers), "is also Talos's default")
         return
     out.patch(NODES, ("machine", "kubelet", "clusterDNS"), servers)
-    out.carry(found.place("clusterDNS"), ", ".join(servers), "machine.kubelet.clusterDNS")
+    out.carry(document.place("clusterDNS"), ", ".join(servers), "machine.kubelet.clusterDNS")
 
 
-def _domain(found: Object, given: ClusterConfiguration, out: Transcript) -> None:
-    domain = found.value["clusterDomain"]
-    if domain != given.dns_domain:
-        message = f"is not the domain of the cluster, {given.dns_domain}"
-        cure = "make them equal, or waive it to take the cluster's"
-        out.refuse(found.place("clusterDomain"), domain, message, cure, "kubelet.clusterDomain")
+def _convert_cluster_domain(document: Object, config: ClusterConfiguration, out: Transcript) -> None:
+    domain = document.value["clusterDomain"]
+    if domain != config.dns_domain:
+        message = f"differs from the cluster's DNS domain {config.dns_domain}"
+        cure = "use the same domain in both, or waive this to use the cluster's"
+        out.refuse(document.place("clusterDomain"), domain, message, cure, "kubelet.clusterDomain")
     else:
-        out.carry(found.place("clusterDomain"), domain, "network.dnsDomain of the stack file")
+        out.carry(document.place("clusterDomain"), domain, "network.dnsDomain in the stack file")
 
 
-def _protected(found: Object, field: str, given: ClusterConfiguration, out: Transcript) -> None:
-    """Refuse what Talos decides, where it is not the same."""
-    own = {
+def _check_protected(document: Object, field: str, config: ClusterConfiguration, out: Transcript) -> None:
+    """Reject a protected field whose value differs from the one that Talos enforces."""
+    enforced = {
         "authentication": {
             "anonymous": {"enabled": False},
             "webhook": {"enabled": True},
-            "x509": {"clientCAFile": f"{given.certificates}/ca.crt"},
+            "x509": {"clientCAFile": f"{config.certificates}/ca.crt"},
         },
         "authorization": {"mode": "Webhook"},
         "protectKernelDefaults": True,
@@ -148,17 +151,17 @@ def _protected(found: Object, field: str, given: ClusterConfiguration, out: Tran
         "port": 10250,
         "rotateCertificates": True,
     }
-    value = _without_zeros(found.value[field])
+    value = _without_zeros(document.value[field])
     shown = NOTHING if isinstance(value, Mapping) else value
-    if value == own.get(field):
-        out.carry(found.place(field), shown, "is what Talos sets, too")
+    if value == enforced.get(field):
+        out.carry(document.place(field), shown, "is also what Talos sets")
     else:
-        message = f"is not what Talos sets itself, {json.dumps(own.get(field))}"
-        cure = "see that nobody needs it, and waive it"
-        out.refuse(found.place(field), shown, message, cure, f"kubelet.{field}")
+        message = f"differs from the value that Talos enforces, {json.dumps(enforced.get(field))}"
+        cure = "check that nothing depends on it, then waive this"
+        out.refuse(document.place(field), shown, message, cure, f"kubelet.{field}")
 
 
 def _without_zeros(value: Any) -> Any:
     if not isinstance(value, Mapping):
         return value
-    return {key: _without_zeros(each) for key, each in value.items() if not _is_empty(each)}
+    return {key: _without_zeros(item) for key, item in value.items() if not _is_empty(item)}

@@ -1,4 +1,4 @@
-"""What kubeadm has left in a cluster whose machines are Talos's: told from lists of the API."""
+"""Find the objects that kubeadm left in a cluster after all machines were migrated to Talos."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,7 +12,7 @@ from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE, content
 
 _SYSTEM, _PUBLIC = "/api/v1/namespaces/kube-system", "/api/v1/namespaces/kube-public"
 _RBAC = "/apis/rbac.authorization.k8s.io/v1"
-_WITHIN = tuple(f"{_RBAC}/namespaces/{namespace}" for namespace in ("kube-public", "kube-system"))
+_NAMESPACED_RBAC = tuple(f"{_RBAC}/namespaces/{namespace}" for namespace in ("kube-public", "kube-system"))
 TOKENS = f"{_SYSTEM}/secrets"
 PROXY = "/apis/apps/v1/namespaces/kube-system/daemonsets"
 NODES = "/api/v1/nodes"
@@ -20,35 +20,35 @@ KINDS: Mapping[str, str] = {
     f"{_PUBLIC}/configmaps": "ConfigMap",
     f"{_SYSTEM}/configmaps": "ConfigMap",
     TOKENS: "Secret",
-    **{f"{within}/rolebindings": "RoleBinding" for within in _WITHIN},
-    **{f"{within}/roles": "Role" for within in _WITHIN},
+    **{f"{prefix}/rolebindings": "RoleBinding" for prefix in _NAMESPACED_RBAC},
+    **{f"{prefix}/roles": "Role" for prefix in _NAMESPACED_RBAC},
     f"{_RBAC}/clusterrolebindings": "ClusterRoleBinding",
     f"{_RBAC}/clusterroles": "ClusterRole",
     NODES: "Node",
 }
-"""The lists that have something of kubeadm's, in the order in which it goes: what is read, then who may read it."""
+"""The API lists with kubeadm objects, in deletion order: data first, then the RBAC rules that grant access to it."""
 ADMINISTRATORS = "kubeadm:cluster-admins"
-"""The binding, and the group of client certificates in admin.conf."""
-_NAMED = re.compile(r"kubeadm-config|kubelet-config(-1\.[0-9]+)?|cluster-info|kubeadm-certs|kubeadm:.+")
-_JOINING = ("kubeadm:kubelet-bootstrap", "kubeadm:node-autoapprove-bootstrap")
-"""What lets machines join with a token of kubeadm's group."""
-_INSTEAD = {"kubeadm:node-autoapprove-certificate-rotation": "system-bootstrap-node-renewal"}
-"""What is still needed where Talos's own of the same rights is not there."""
+"""The name of the ClusterRoleBinding, and of the group in admin.conf's client certificate."""
+_KUBEADM_NAME = re.compile(r"kubeadm-config|kubelet-config(-1\.[0-9]+)?|cluster-info|kubeadm-certs|kubeadm:.+")
+_JOIN_BINDINGS = ("kubeadm:kubelet-bootstrap", "kubeadm:node-autoapprove-bootstrap")
+"""The bindings that let nodes join with a token in kubeadm's group."""
+_TALOS_EQUIVALENTS = {"kubeadm:node-autoapprove-certificate-rotation": "system-bootstrap-node-renewal"}
+"""Bindings that are still needed unless Talos's equivalent exists."""
 _PROXIER = "kubeadm:node-proxier"
-_SILENCE = timedelta(hours=1)
-"""After which a machine is taken to be gone, and not to boot."""
+_GONE_AFTER = timedelta(hours=1)
+"""How long a Node must be unreachable before its machine counts as gone rather than rebooting."""
 
 
 @dataclass(frozen=True)
 class Leftover:
-    """An object that can go; ``uid`` is that of this one, not of another by its name."""
+    """An object to delete. ``uid`` protects a newer object with the same name."""
 
     path: str
     uid: str
     kind: str
 
     def __str__(self) -> str:
-        """``ConfigMap kube-system/kubeadm-config``."""
+        """Return a description such as ``ConfigMap kube-system/kubeadm-config``."""
         parts = self.path.split("/")
         namespace = f"{parts[-3]}/" if "namespaces" in parts else ""
         return f"{self.kind} {namespace}{parts[-1]}"
@@ -56,93 +56,93 @@ class Leftover:
 
 @dataclass(frozen=True)
 class Leftovers:
-    """``lists`` are the API's by path, with Secrets in them. ``token`` is the id of the one that machines join with.
-
-    ``admits_old``: the CA of Kubernetes is still the one that signed kubeadm's certificates.
-    """
+    """The kubeadm objects in a cluster, and which of them are still in use."""
 
     lists: Mapping[str, Sequence[Mapping[str, Any]]] = field(repr=False)
+    """The items of each API list, by path. They include Secrets."""
     now: datetime
     token: str
+    """The ID of the bootstrap token that Talos nodes join with."""
     admits_old: bool
+    """Whether the Kubernetes CA is still the one that signed kubeadm's certificates."""
 
     @property
     def machines(self) -> list[str]:
-        """The Nodes of machines without Talos whose kubelets are heard of, or were an hour ago."""
-        return [_name(each) for each in self.lists[NODES] if _is_foreign(each) and not self._is_gone(each)]
+        """The names of non-Talos Nodes whose kubelet reported within the last hour."""
+        return [_name(node) for node in self.lists[NODES] if _runs_other_os(node) and not self._is_gone(node)]
 
     @cached_property
     def joins_as_kubeadm(self) -> bool:
-        """Whether machines join with a token of kubeadm's group."""
-        return any(GROUPS[0] in _told(each).get("auth-extra-groups", "") for each in self._own)
+        """Whether nodes join with a token in kubeadm's group."""
+        return any(GROUPS[0] in _token_fields(secret).get("auth-extra-groups", "") for secret in self._join_tokens)
 
     @property
     def has_token(self) -> bool:
-        """Whether the token that machines join with is there at all."""
-        return bool(self._own)
+        """Whether the token that nodes join with exists."""
+        return bool(self._join_tokens)
 
     @property
     def needs_token(self) -> bool:
-        """Whether machines are to join with another token: that one is kubeadm's, or is not there."""
+        """Whether a new token is needed, because the current one is kubeadm's or does not exist."""
         return self.joins_as_kubeadm or not self.has_token
 
     @property
     def opens_admin_conf(self) -> bool:
-        """Whether copies of admin.conf open the cluster by a right that can be taken away."""
+        """Whether copies of admin.conf still have access through a binding that can be deleted."""
         bindings = self.lists[f"{_RBAC}/clusterrolebindings"]
-        return self.admits_old and any(_name(each) == ADMINISTRATORS for each in bindings)
+        return self.admits_old and any(_name(binding) == ADMINISTRATORS for binding in bindings)
 
     @property
     def removable(self) -> Iterator[Leftover]:
-        """What nobody uses any more, in the order in which it goes."""
+        """The unused objects, in deletion order."""
         for path, kind in KINDS.items():
-            for each in self.lists[path]:
-                if self._is_left(path, each):
-                    metadata = each["metadata"]
+            for item in self.lists[path]:
+                if self._is_leftover(path, item):
+                    metadata = item["metadata"]
                     yield Leftover(f"{path}/{metadata['name']}", metadata["uid"], kind)
 
     @property
-    def _own(self) -> list[Mapping[str, Any]]:
-        return [each for each in self.lists[TOKENS] if _told(each).get("token-id") == self.token]
+    def _join_tokens(self) -> list[Mapping[str, Any]]:
+        return [secret for secret in self.lists[TOKENS] if _token_fields(secret).get("token-id") == self.token]
 
-    def _is_left(self, path: str, found: Mapping[str, Any]) -> bool:
+    def _is_leftover(self, path: str, item: Mapping[str, Any]) -> bool:
         if path == NODES:
-            return _is_foreign(found) and self._is_gone(found)
-        if found.get("type") == TYPE:
-            return found not in self._own and _is_of_kubeadm(_told(found))
-        return bool(_NAMED.fullmatch(_name(found))) and not self._is_used(_name(found))
+            return _runs_other_os(item) and self._is_gone(item)
+        if item.get("type") == TYPE:
+            return item not in self._join_tokens and _is_kubeadm_token(_token_fields(item))
+        return bool(_KUBEADM_NAME.fullmatch(_name(item))) and not self._is_used(_name(item))
 
     def _is_gone(self, node: Mapping[str, Any]) -> bool:
-        for each in node["status"].get("conditions") or ():
-            if each["type"] == "Ready" and each["status"] == "Unknown":
-                return self.now - datetime.fromisoformat(each["lastTransitionTime"]) > _SILENCE
+        for condition in node["status"].get("conditions") or ():
+            if condition["type"] == "Ready" and condition["status"] == "Unknown":
+                return self.now - datetime.fromisoformat(condition["lastTransitionTime"]) > _GONE_AFTER
         return False
 
     def _is_used(self, name: str) -> bool:
-        if name in _JOINING:
+        if name in _JOIN_BINDINGS:
             return self.joins_as_kubeadm
-        if name in _INSTEAD:
+        if name in _TALOS_EQUIVALENTS:
             bindings = self.lists[f"{_RBAC}/clusterrolebindings"]
-            return all(_name(each) != _INSTEAD[name] for each in bindings)
+            return all(_name(item) != _TALOS_EQUIVALENTS[name] for item in bindings)
         if name == _PROXIER:
-            return any(_name(each) == "kube-proxy" for each in self.lists[PROXY])
+            return any(_name(item) == "kube-proxy" for item in self.lists[PROXY])
         return name == ADMINISTRATORS and self.admits_old
 
 
-def _is_of_kubeadm(token: Mapping[str, str]) -> bool:
-    """Tell kubeadm's tokens from those of others, such as an autoscaler's: by group, or by what kubeadm writes."""
+def _is_kubeadm_token(token: Mapping[str, str]) -> bool:
+    """Recognize a kubeadm token by its group or description. Other tools, such as autoscalers, create tokens too."""
     return GROUPS[0] in token.get("auth-extra-groups", "") or "kubeadm" in token.get("description", "")
 
 
-def _is_foreign(node: Mapping[str, Any]) -> bool:
-    """Tell whether a machine runs another system. What has none is no machine, such as a virtual kubelet's Node."""
+def _runs_other_os(node: Mapping[str, Any]) -> bool:
+    """Return whether a Node runs an OS other than Talos. A Node without one, such as a virtual kubelet, does not."""
     system = ((node.get("status") or {}).get("nodeInfo") or {}).get("osImage", "")
     return bool(system) and "Talos" not in system
 
 
-def _told(secret: Mapping[str, Any]) -> dict[str, str]:
+def _token_fields(secret: Mapping[str, Any]) -> dict[str, str]:
     return content(Object("the API", secret))
 
 
-def _name(found: Mapping[str, Any]) -> str:
-    return str(found["metadata"]["name"])
+def _name(item: Mapping[str, Any]) -> str:
+    return str(item["metadata"]["name"])

@@ -1,4 +1,4 @@
-"""The machines: names, addresses, and the labels and taints that somebody has given them."""
+"""Convert the Nodes: names, addresses, and custom labels and taints."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -12,44 +12,45 @@ from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.labels import worker_may_set
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_BY_ITSELF = re.compile(
+_AUTOMATIC_LABELS = re.compile(
     r"(beta\.)?kubernetes\.io/|node\.kubernetes\.io/exclude-from|node-role\.kubernetes\.io/(control-plane|master)$"
     r"|feature\.node\.kubernetes\.io/|nvidia\.com/|[^/]*\.csi\."
 )
-"""Labels that kubelet, Talos, drivers and detectors of hardware set again."""
-_CLOUDS = ("topology.", "failure-domain.", "node.kubernetes.io/instance-type")
-"""How labels begin that a cloud controller manager sets."""
-_PASSING = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
-"""How taints begin that come and go by themselves."""
+"""Labels that the kubelet, Talos, CSI drivers and hardware discovery set again automatically."""
+_CLOUD_LABELS = ("topology.", "failure-domain.", "node.kubernetes.io/instance-type")
+"""The prefixes of labels that a cloud controller manager sets."""
+_TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
+"""The prefixes of taints that Kubernetes adds and removes automatically."""
 
 
 def nodes(existing: Existing, out: Transcript) -> None:
-    """Write an entry for each Node; without any, one for each control plane whose manifests are there."""
-    found = of_kubeadm(existing)
-    out.stack["nodes"] = [_entry(_name(each), is_control_plane(each), address_of(each)) for each in found]
-    if not found:
+    """Add an entry for each Node. Without Nodes, add one for each API server manifest."""
+    kubeadm_nodes = of_kubeadm(existing)
+    out.stack["nodes"] = [_entry(_name(node), is_control_plane(node), address_of(node)) for node in kubeadm_nodes]
+    if not kubeadm_nodes:
         addresses = [pod.address for pod in existing.pods if pod.address] or [""]
-        out.stack["nodes"] = [_entry("", True, each.rpartition(":")[0]) for each in addresses]
-    _scheduling(existing, found, out)
-    _architecture(found, out)
-    for node in found:
+        out.stack["nodes"] = [_entry("", True, address.rpartition(":")[0]) for address in addresses]
+    _convert_scheduling(existing, kubeadm_nodes, out)
+    _convert_architecture(kubeadm_nodes, out)
+    for node in kubeadm_nodes:
         name = _name(node)
         if name != node.value["metadata"]["name"]:
-            out.change(node.place("metadata", "name"), node.value["metadata"]["name"], f"is {name}, without its domain")
-        _labels(node, out)
-        _taints(node, out)
+            full_name = node.value["metadata"]["name"]
+            out.change(node.place("metadata", "name"), full_name, f"becomes {name}, without the domain")
+        _convert_labels(node, out)
+        _convert_taints(node, out)
 
 
 def of_kubeadm(existing: Existing) -> list[Object]:
     """Return the Nodes that do not run Talos yet."""
-    return [each for each in existing.all("Node") if "Talos" not in _info(each, "osImage")]
+    return [node for node in existing.all("Node") if "Talos" not in _info(node, "osImage")]
 
 
 def _entry(name: str, is_control_plane: bool, address: str) -> dict[str, Any]:
     return {
-        "name": name or Blank("the machine's host name"),
+        "name": name or Blank("the node's hostname"),
         "role": "controlplane" if is_control_plane else "worker",
-        "address": address or Blank("its IPv4 address"),
+        "address": address or Blank("the node's IPv4 address"),
     }
 
 
@@ -62,10 +63,10 @@ def _info(node: Object, key: str) -> str:
 
 
 def address_of(node: Object) -> str:
-    """Return its own IPv4 address, or nothing."""
+    """Return a Node's internal IPv4 address, or "" if it has none."""
     addresses = (node.value.get("status") or {}).get("addresses") or ()
-    own = (str(each["address"]) for each in addresses if each.get("type") == "InternalIP")
-    return next((each for each in own if ip_address(each).version == 4), "")
+    internal = (str(entry["address"]) for entry in addresses if entry.get("type") == "InternalIP")
+    return next((address for address in internal if ip_address(address).version == 4), "")
 
 
 def _labels_of(node: Object) -> Mapping[str, str]:
@@ -73,74 +74,78 @@ def _labels_of(node: Object) -> Mapping[str, str]:
 
 
 def is_control_plane(node: Object) -> bool:
-    """Whether its label says so."""
+    """Return whether a Node has the control plane label."""
     return _CONTROL_PLANE in _labels_of(node)
 
 
 def _taints_of(node: Object) -> Iterator[Mapping[str, str]]:
     for taint in (node.value.get("spec") or {}).get("taints") or ():
-        if not taint["key"].startswith(_PASSING):
+        if not taint["key"].startswith(_TRANSIENT_TAINTS):
             yield taint
 
 
-def _scheduling(existing: Existing, found: list[Object], out: Transcript) -> None:
-    """Say whether control planes take pods: their taint says it, or what kubeadm was told when it made the first."""
+def _convert_scheduling(existing: Existing, kubeadm_nodes: list[Object], out: Transcript) -> None:
+    """Set ``allowSchedulingOnControlPlanes`` from the Nodes' taints, or else from the InitConfiguration."""
     key = "allowSchedulingOnControlPlanes"
-    planes = [node for node in found if is_control_plane(node)]
-    free = [node for node in planes if all(each["key"] != _CONTROL_PLANE for each in _taints_of(node))]
-    first = existing.one("InitConfiguration")
-    if free and len(free) < len(planes):
-        message = f"takes pods without the taint {_CONTROL_PLANE}, and other control planes do not"
-        cure = "make the control planes equal, or waive it to let none take any"
-        out.refuse(free[0].place("spec", "taints"), _name(free[0]), message, cure, "nodes.taints")
+    control_planes = [node for node in kubeadm_nodes if is_control_plane(node)]
+    untainted = [node for node in control_planes if all(taint["key"] != _CONTROL_PLANE for taint in _taints_of(node))]
+    init = existing.one("InitConfiguration")
+    if untainted and len(untainted) < len(control_planes):
+        message = f"lacks the taint {_CONTROL_PLANE}, which other control plane nodes have"
+        cure = "taint all control plane nodes or none, or waive this to taint all"
+        out.refuse(untainted[0].place("spec", "taints"), _name(untainted[0]), message, cure, "nodes.taints")
         out.stack[key] = False
-    elif planes:
-        out.stack[key] = bool(free)
-        out.carry(planes[0].place("spec", "taints"), bool(free), f"{key} of the stack file")
-    elif first and (first.value.get("nodeRegistration") or {}).get("taints") == []:
+    elif control_planes:
+        out.stack[key] = bool(untainted)
+        out.carry(control_planes[0].place("spec", "taints"), bool(untainted), f"{key} in the stack file")
+    elif init and (init.value.get("nodeRegistration") or {}).get("taints") == []:
         out.stack[key] = True
-        out.carry(first.place("nodeRegistration", "taints"), True, f"{key} of the stack file")
+        out.carry(init.place("nodeRegistration", "taints"), True, f"{key} in the stack file")
 
 
-def _architecture(found: list[Object], out: Transcript) -> None:
-    there = {_info(node, "architecture"): node for node in found}
-    if len(there) > 1:
-        message = "are the processors of the nodes, and a stack has one kind"
-        cure = "let the others stay with kubeadm, or waive it to fill in one"
-        out.refuse(found[0].place("status"), ", ".join(sorted(there)), message, cure, "nodes.architecture")
+def _convert_architecture(kubeadm_nodes: list[Object], out: Transcript) -> None:
+    by_architecture = {_info(node, "architecture"): node for node in kubeadm_nodes}
+    if len(by_architecture) > 1:
+        message = "are the architectures of the nodes, but a stack supports only one"
+        cure = "leave the other nodes on kubeadm, or waive this and fill in one architecture"
+        out.refuse(
+            kubeadm_nodes[0].place("status"), ", ".join(sorted(by_architecture)), message, cure, "nodes.architecture"
+        )
         out.stack["architecture"] = Blank("amd64 or arm64")
-    elif there.keys() - {"", "amd64"}:
-        out.stack["architecture"] = next(iter(there))
+    elif by_architecture.keys() - {"", "amd64"}:
+        out.stack["architecture"] = next(iter(by_architecture))
 
 
-def _labels(node: Object, out: Transcript) -> None:
-    """Give the machine its labels, as far as it may set them; Talos's Node is a new one."""
+def _convert_labels(node: Object, out: Transcript) -> None:
+    """Copy the labels that a node may set on itself, because Talos registers a new Node object."""
     has_cloud = bool((node.value.get("spec") or {}).get("providerID"))
     for label, value in sorted(_labels_of(node).items()):
-        place = node.place("metadata", "labels", label)
-        if _BY_ITSELF.match(label) or (has_cloud and label.startswith(_CLOUDS)):
+        location = node.place("metadata", "labels", label)
+        if _AUTOMATIC_LABELS.match(label) or (has_cloud and label.startswith(_CLOUD_LABELS)):
             continue
         if is_control_plane(node) or worker_may_set(label):
             out.patch(of_node(_name(node)), ("machine", "nodeLabels", label), value)
-            out.carry(place, value, "machine.nodeLabels")
+            out.carry(location, value, "machine.nodeLabels")
         else:
             command = f"kubectl label node {_name(node)} {label}={value}"
-            out.change(place, value, f"no worker may set it itself: `{command}` when it has joined")
+            out.change(
+                location, value, f"a worker may not set this label on itself; run `{command}` after it has joined"
+            )
 
 
-def _taints(node: Object, out: Transcript) -> None:
-    """Let the machine register with its taints; those of a control plane are Talos's to keep."""
-    given = [dict(each) for each in _taints_of(node) if each["key"] != _CONTROL_PLANE]
-    if not given:
+def _convert_taints(node: Object, out: Transcript) -> None:
+    """Make the node register with its taints. On a control plane node, Talos manages them."""
+    custom = [dict(taint) for taint in _taints_of(node) if taint["key"] != _CONTROL_PLANE]
+    if not custom:
         return
-    place, file = node.place("spec", "taints"), of_node(_name(node))
-    shown = ", ".join(f"{each['key']}={each.get('value', '')}:{each['effect']}" for each in given)
+    location, file = node.place("spec", "taints"), of_node(_name(node))
+    shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
     if is_control_plane(node):
-        for each in given:
-            taint = f"{each.get('value', '')}:{each['effect']}"
-            out.patch(file, ("machine", "nodeTaints", each["key"]), taint)
-        out.carry(place, shown, "machine.nodeTaints")
+        for taint in custom:
+            setting = f"{taint.get('value', '')}:{taint['effect']}"
+            out.patch(file, ("machine", "nodeTaints", taint["key"]), setting)
+        out.carry(location, shown, "machine.nodeTaints")
     else:
-        taints = [{key: each[key] for key in ("key", "value", "effect") if each.get(key)} for each in given]
+        taints = [{key: taint[key] for key in ("key", "value", "effect") if taint.get(key)} for taint in custom]
         out.patch(file, ("machine", "kubelet", "extraConfig", "registerWithTaints"), taints)
-        out.carry(place, shown, "machine.kubelet.extraConfig.registerWithTaints")
+        out.carry(location, shown, "machine.kubelet.extraConfig.registerWithTaints")

@@ -1,4 +1,4 @@
-"""What was handed in, sorted out: documents of kubeadm, objects of the API, and what ConfigMaps hold of both."""
+"""Parse the input into objects: kubeadm documents, API objects, and the documents inside ConfigMaps."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,56 +17,56 @@ _CONFIG_MAPS = frozenset({"kubeadm-config", "kubelet-config", "kube-proxy", "cor
 
 @dataclass(frozen=True)
 class Object:
-    """One document or object: the file or the object of the API that it comes from, and what it says."""
+    """A document or API object. ``file`` names its source, for messages."""
 
     file: str
     value: Mapping[str, Any] = field(repr=False)
 
     @property
     def kind(self) -> str:
-        """`ClusterConfiguration`, `Pod`; COREFILE for CoreDNS's own, CERTIFICATE for a file in PEM form."""
+        """The kind, such as ``Pod``. It is COREFILE for a Corefile and CERTIFICATE for a PEM file."""
         return str(self.value.get("kind") or "")
 
     def place(self, *path: str | int) -> Place:
-        """Where something of it is in the input."""
+        """Return the location of a value in the input."""
         return Place(file=self.file, path=path)
 
 
 def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
-    """Return what files hold, by their names; raises FindingsError for those that are no YAML, without their words."""
-    found: list[Object] = []
-    refused = []
+    """Parse file contents, keyed by file name. Raises FindingsError for invalid YAML, without quoting it."""
+    objects: list[Object] = []
+    errors = []
     for file, text in texts.items():
         if text.lstrip().startswith(_PEM):
-            found.append(Object(file, {"kind": CERTIFICATE, "text": text}))
+            objects.append(Object(file, {"kind": CERTIFICATE, "text": text}))
             continue
         try:
-            found += (each for value in load(text) for each in read_value(file, value))
+            objects += (item for value in load(text) for item in read_value(file, value))
         except ConfigError as error:
             line = next((problem.line for problem in error.problems), None)
-            refused.append(Finding(Place(file, line), "is not YAML", "give the file as it is on the machine"))
-    if refused:
-        raise FindingsError(refused)
-    return tuple(found)
+            errors.append(Finding(Place(file, line), "is not valid YAML", "pass an unmodified copy of the file"))
+    if errors:
+        raise FindingsError(errors)
+    return tuple(objects)
 
 
 def read_value(file: str, value: object) -> Iterator[Object]:
-    """Yield an object, or those that a list or a ConfigMap of kubeadm's holds."""
+    """Yield an object, the items of a list, or the documents in one of kubeadm's ConfigMaps."""
     if not isinstance(value, Mapping) or not value.get("kind"):
         return
     kind = str(value["kind"])
     if kind.endswith("List") and isinstance(value.get("items"), list):
-        for item in (each for each in value["items"] if isinstance(each, Mapping)):
-            # The API leaves the kind out of the items of a list.
+        for item in (entry for entry in value["items"] if isinstance(entry, Mapping)):
+            # The API omits the kind of list items.
             yield from read_value(file, {"kind": kind.removesuffix("List"), **item})
     elif kind == "ConfigMap":
         yield from _config_map(value)
     else:
-        yield Object(_named(kind, value) if "uid" in (value.get("metadata") or {}) else file, value)
+        yield Object(_describe(kind, value) if "uid" in (value.get("metadata") or {}) else file, value)
 
 
 def from_api(values: Iterable[Mapping[str, Any]]) -> Iterator[Object]:
-    """Yield what the API of a living cluster said, and for each list that it was read, be it empty."""
+    """Yield the objects in API responses. Each list also yields a marker, which shows that an empty list was read."""
     for value in values:
         if str(value["kind"]).endswith("List"):
             yield Object("the API", {"kind": value["kind"]})
@@ -74,7 +74,7 @@ def from_api(values: Iterable[Mapping[str, Any]]) -> Iterator[Object]:
 
 
 def shown(address: str, certificate: str) -> Object:
-    """Return the certificate, in PEM form, that an API server shows."""
+    """Wrap the PEM certificate that an API server presented."""
     return Object(f"API server {address}", {"kind": CERTIFICATE, "text": certificate})
 
 
@@ -84,10 +84,10 @@ def _config_map(value: Mapping[str, Any]) -> Iterator[Object]:
         return
     for key, text in (value.get("data") or {}).items():
         if key == COREFILE:
-            yield Object(_named("ConfigMap", value), {"kind": COREFILE, "text": text})
+            yield Object(_describe("ConfigMap", value), {"kind": COREFILE, "text": text})
         elif key != "kubeconfig.conf" and isinstance(text, str):
             yield from read_texts({f"ConfigMap {name}": text})
 
 
-def _named(kind: str, value: Mapping[str, Any]) -> str:
+def _describe(kind: str, value: Mapping[str, Any]) -> str:
     return f"{kind} {value['metadata']['name']}"

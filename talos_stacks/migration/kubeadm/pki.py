@@ -1,4 +1,4 @@
-"""The PKI of a kubeadm cluster as the machine secrets of the same cluster on Talos."""
+"""Convert a kubeadm cluster's PKI to Talos machine secrets."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -12,11 +12,11 @@ from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
 
 CAS = {"k8s": "ca", "k8s_aggregator": "front-proxy-ca", "etcd": "etcd/ca"}
-"""The files of each CA of a bundle, without their endings."""
+"""The file name of each CA in a secrets bundle, without the extension."""
 _SIGNER, _VERIFIERS = "sa.key", "sa.pub"
 FILES = (*(f"{name}.{part}" for name in CAS.values() for part in ("crt", "key")), _SIGNER, _VERIFIERS)
-"""What is read of /etc/kubernetes/pki; everything else there is signed by these."""
-_PLACES = {
+"""The files to read from /etc/kubernetes/pki. These CAs sign all other certificates there."""
+_LOCATIONS = {
     **PLACES,
     **{f"{attribute}.{part}": f"{name}.{part}" for attribute, name in CAS.items() for part in ("crt", "key")},
     "k8s_service_account.key": _SIGNER,
@@ -24,47 +24,52 @@ _PLACES = {
 }
 _GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:nodes"
 CREATE_TOKEN = f"kubeadm token create --ttl 0 --groups {_GROUPS}"
-"""Makes one that lasts as long as the move, with the group that kubeadm's rules know and the one that Talos's do."""
+"""The command that creates a non-expiring token in both kubeadm's and Talos's bootstrap group."""
 _CONTRACT = "v1.6"
-"""The newest whose key for service accounts is not RSA, which takes seconds to make and is kubeadm's here."""
+"""The newest contract whose service account key is not RSA. That takes seconds to generate, and is replaced anyway."""
 
 
 def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None = None) -> Imported:
-    """Return the machine secrets of a cluster that runs; raise RefusedSecrets with every fault.
+    """Return the machine secrets for a kubeadm cluster. Raises RefusedSecrets with all errors at once.
 
-    ``files`` are the texts of FILES by name; ``token`` is a bootstrap token of the cluster, None where it is there and
-    cannot be read yet. What kubeadm does not have is made up anew by each call: the identity of the cluster and of its
-    machines, and the key for encryption at rest.
+    Each call generates new values for what kubeadm lacks: the cluster and machine identities and the encryption key.
+
+    Args:
+        files: The contents of FILES, by name.
+        token: A bootstrap token of the cluster, or None if it is set but cannot be read yet.
+        now: The time at which the certificates must be valid. Defaults to the current time.
     """
     files = {name: text for name, text in files.items() if text.strip()}
     pairs: dict[str, Any] = {
         attribute: KeyPair(files.get(f"{name}.crt", ""), files.get(f"{name}.key", ""))
         for attribute, name in CAS.items()
     }
-    given = replace(generate_secrets(_CONTRACT), **pairs, k8s_service_account=KeyPair("", files.get(_SIGNER, "")))
+    bundle = replace(generate_secrets(_CONTRACT), **pairs, k8s_service_account=KeyPair("", files.get(_SIGNER, "")))
     if token is not None:
-        given = replace(given, bootstrap_token=token.strip())
-    refusals = [*_missing(files), *_other_signers(files)]
-    if not given.bootstrap_token:
-        refusals.append(
-            refusal(_PLACES["bootstrap_token"], "is missing", f"make one on a control plane: `{CREATE_TOKEN}`")
+        bundle = replace(bundle, bootstrap_token=token.strip())
+    errors = [*_missing_files(files), *_other_signers(files)]
+    if not bundle.bootstrap_token:
+        errors.append(
+            refusal(
+                _LOCATIONS["bootstrap_token"], "is missing", f"create one on a control plane node: `{CREATE_TOKEN}`"
+            )
         )
-    return examined(given, _PLACES, refusals, now)
+    return examined(bundle, _LOCATIONS, errors, now)
 
 
-def _missing(files: Mapping[str, str]) -> Iterator[Finding]:
+def _missing_files(files: Mapping[str, str]) -> Iterator[Finding]:
     for name in FILES:
-        cure = "copy it from /etc/kubernetes/pki of a control plane"
+        cure = "copy it from /etc/kubernetes/pki on a control plane node"
         if name.startswith("etcd/"):
-            cure += "; an etcd that runs elsewhere is none that Talos can join"
+            cure += "; Talos cannot join an external etcd"
         elif name.endswith("ca.key"):
-            cure += ", or bring it from where an external CA is kept: Talos signs certificates itself"
+            cure += " or from your external CA, because Talos signs certificates itself"
         if name not in files:
             yield refusal(name, "is missing or empty", cure)
 
 
 def _other_signers(files: Mapping[str, str]) -> Iterator[Finding]:
-    """Keys whose tokens the API servers of kubeadm take, and Talos's would not."""
+    """Report service account keys whose tokens the kubeadm API servers accept but Talos would reject."""
     if _VERIFIERS not in files:
         return
     try:
@@ -74,11 +79,11 @@ def _other_signers(files: Mapping[str, str]) -> Iterator[Finding]:
         return
     try:
         signer = read_key(converted_key(files.get(_SIGNER, ""))).public_key()
-    except ValueError:  # said of sa.key itself
+    except ValueError:  # already reported for sa.key
         return
     if signer not in verifiers:
-        yield refusal(_VERIFIERS, f"does not have the public key of {_SIGNER}", "take both from the same control plane")
+        yield refusal(_VERIFIERS, f"does not contain the public key of {_SIGNER}", "copy both from the same node")
     elif len(verifiers) > 1:
-        message = f"has {len(verifiers)} keys, and Talos takes only tokens signed with {_SIGNER}"
-        cure = f"when no token of the others is in use any more, leave only the key of {_SIGNER} in this copy"
+        message = f"has {len(verifiers)} keys, but Talos accepts only tokens signed with {_SIGNER}"
+        cure = f"once no token signed with another key is in use, keep only the key of {_SIGNER} in this copy"
         yield refusal(_VERIFIERS, message, cure)

@@ -1,6 +1,6 @@
-"""What a stack file hands to the preflight of the kubeadm cluster that it takes over, and what a preview makes of it.
+"""Read the preflight inputs that a stack file's ``kubeadm`` section names, and run the checks that need no cluster.
 
-The preflight is imported where it is needed: every other stack's preview would wait for it.
+The preflight package is imported lazily, so that it does not slow down the previews of other stacks.
 """
 
 from collections.abc import Iterator
@@ -17,95 +17,96 @@ from talos_stacks.topology import Topology
 if TYPE_CHECKING:
     from talos_stacks.migration.kubeadm.preflight import Cluster
 
-_HOW = "`talos-stacks kubeadm preflight --help` says how it is made"
-_SAVE = "save what `kubectl -n kube-system get configmap kubeadm-config -o yaml` prints"
+_EVIDENCE_HINT = "see `talos-stacks kubeadm preflight --help` for how to collect evidence"
+_SAVE_HINT = "save the output of `kubectl -n kube-system get configmap kubeadm-config -o yaml`"
 
 
 def evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
-    """Return what machines said of themselves, from the files that a stack file in ``folder`` names.
+    """Read the node evidence that ``kubeadm.evidence`` names, relative to ``folder``.
 
-    Raises FindingsError for a folder that is not there or has no evidence, and for files that are no YAML.
+    Raises FindingsError if the directory is missing or empty, or if a file is not valid YAML.
     """
-    given = topology.kubeadm.evidence if topology.kubeadm else None
-    return _read(folder, given, "evidence", _HOW) if given else ()
+    source = topology.kubeadm.evidence if topology.kubeadm else None
+    return _read(folder, source, "evidence", _EVIDENCE_HINT) if source else ()
 
 
 def preflight_faults(topology: Topology, folder: Path) -> Iterator[Finding]:
-    """Yield what stops the move by the files that a stack file in ``folder`` names, without any cluster."""
+    """Yield the blocking findings that follow from the stack file and the files it names, relative to ``folder``."""
     if topology.kubeadm is None:
         return
     from talos_stacks.migration.kubeadm.preflight import CHECKS, foreseen
 
     for index, waiver in enumerate(topology.kubeadm.waivers):
         if waiver.check not in CHECKS:
-            cure = f"`talos-stacks kubeadm preflight --list` lists them{near(waiver.check, CHECKS)}"
-            place = ("kubeadm", "waivers", index, "check")
-            yield Finding.at(place, waiver.check, "is not the id of a check of the preflight", cure)
+            cure = f"use an id from `talos-stacks kubeadm preflight --list`{near(waiver.check, CHECKS)}"
+            location = ("kubeadm", "waivers", index, "check")
+            yield Finding.at(location, waiver.check, "is not a preflight check", cure)
     try:
         evidence(topology, folder)
     except FindingsError as error:
         yield from error.findings
     try:
-        if given := topology.kubeadm.configuration:
-            yield from foreseen(_cluster(topology, folder, given), topology.kubeadm.waived)
+        if source := topology.kubeadm.configuration:
+            yield from foreseen(_load_cluster(topology, folder, source), topology.kubeadm.waived)
     except FindingsError as error:
         yield from error.findings
 
 
 def differences(topology: Topology, folder: Path) -> str:
-    """Say what Talos's control planes will do otherwise than kubeadm's; only of a stack without `preflight_faults`."""
+    """Describe how the control plane will differ on Talos. The stack must have no `preflight_faults`."""
     if topology.kubeadm is None:
         return ""
     if topology.kubeadm.configuration is None:
-        return f"only `up` sees how kubeadm set the cluster up; for the preview, {_SAVE} as `kubeadm.configuration`"
+        return f"only `up` can check kubeadm's settings; to preview them, {_SAVE_HINT} and set `kubeadm.configuration`"
     from talos_stacks.migration.kubeadm.preflight import settings
 
-    cluster = _cluster(topology, folder, topology.kubeadm.configuration)
+    cluster = _load_cluster(topology, folder, topology.kubeadm.configuration)
     lines = (f"  {line}" for line in settings.transcript(cluster).changed)
-    return "\n".join(["with the patches of `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
+    return "\n".join(["with the patches from `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
 
 
-def not_carried(made: plan.Plan, folder: Path) -> Iterator[Finding]:
-    """Warn of arguments that kubeadm's control planes have and the nodes lack; the manifests may lack them too."""
-    topology, node = made.topology, made.topology.controlplanes[0]
-    if topology.kubeadm is None or topology.kubeadm.configuration is None or node.name not in made.patches:
+def not_carried(stack_plan: plan.Plan, folder: Path) -> Iterator[Finding]:
+    """Warn about flags in the ClusterConfiguration that the Talos nodes lack. The manifests may lack them too."""
+    topology, node = stack_plan.topology, stack_plan.topology.controlplanes[0]
+    if topology.kubeadm is None or topology.kubeadm.configuration is None or node.name not in stack_plan.patches:
         return
     from talos_stacks.migration.kubeadm.preflight import settings
 
-    given, final = topology.kubeadm.configuration, configuration.made(topology, node, made.patches[node.name])
+    source, final = topology.kubeadm.configuration, configuration.made(topology, node, stack_plan.patches[node.name])
     try:
-        needed = [*settings.arguments(_cluster(topology, folder, given))]
-    except FindingsError:  # among the faults
+        needed = [*settings.arguments(_load_cluster(topology, folder, source))]
+    except FindingsError:  # already reported by preflight_faults
         return
     for section, name in needed:
         is_typed = name == "oidc-issuer-url" and topology.api_server.oidc
         if not (is_typed or isinstance(final, Finding)) and final.find("cluster", section, "extraArgs", name) is None:
-            message = f"gives the {section} --{name}, and {node.name} would run without"
-            yield Finding.at(
-                ("kubeadm", "configuration"), given, message, "`talos-stacks kubeadm transcribe` carries it"
-            )
+            message = f"sets --{name} for {section}, but {node.name} would run without it"
+            cure = "`talos-stacks kubeadm transcribe` generates a patch with it"
+            yield Finding.at(("kubeadm", "configuration"), source, message, cure)
 
 
-def _cluster(topology: Topology, folder: Path, given: str) -> "Cluster":
+def _load_cluster(topology: Topology, folder: Path, source: str) -> "Cluster":
     from talos_stacks.migration.kubeadm.preflight import Cluster, Plan
 
-    found = [each for each in _read(folder, given, "configuration", _SAVE) if each.kind == "ClusterConfiguration"]
-    if len(found) != 1:
-        message = f"needs one ClusterConfiguration, and has {len(found)}"
-        raise FindingsError([Finding.at(("kubeadm", "configuration"), given, message, _SAVE)])
-    return Cluster([Object(given, found[0].value)], Plan.of(topology, datetime.now(UTC)))
+    documents = [
+        item for item in _read(folder, source, "configuration", _SAVE_HINT) if item.kind == "ClusterConfiguration"
+    ]
+    if len(documents) != 1:
+        message = f"must contain one ClusterConfiguration, but has {len(documents)}"
+        raise FindingsError([Finding.at(("kubeadm", "configuration"), source, message, _SAVE_HINT)])
+    return Cluster([Object(source, documents[0].value)], Plan.of(topology, datetime.now(UTC)))
 
 
-def _read(folder: Path, given: str, key: str, cure: str) -> tuple[Object, ...]:
-    """Return what is in a file, or in the files of a folder."""
-    place, path = ("kubeadm", key), folder / given
+def _read(folder: Path, source: str, key: str, cure: str) -> tuple[Object, ...]:
+    """Parse a file, or all files in a directory."""
+    location, path = ("kubeadm", key), folder / source
     try:
-        names = [f"{given}/{each.name}" for each in path.iterdir() if each.is_file()] if path.is_dir() else [given]
+        names = [f"{source}/{item.name}" for item in path.iterdir() if item.is_file()] if path.is_dir() else [source]
         texts = {name: (folder / name).read_text(encoding="utf-8-sig") for name in sorted(names)}
     except OSError as error:
-        raise FindingsError([Finding.at(place, given, f"cannot be read: {error.strerror}", cure)]) from None
+        raise FindingsError([Finding.at(location, source, f"cannot be read: {error.strerror}", cure)]) from None
     except UnicodeDecodeError:
-        raise FindingsError([Finding.at(place, given, "has a file that is not UTF-8 text", cure)]) from None
+        raise FindingsError([Finding.at(location, source, "has a file that is not UTF-8 text", cure)]) from None
     if not texts:
-        raise FindingsError([Finding.at(place, given, "has no files", cure)])
+        raise FindingsError([Finding.at(location, source, "has no files", cure)])
     return read_texts(texts)

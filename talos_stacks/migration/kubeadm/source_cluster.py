@@ -1,4 +1,4 @@
-"""A kubeadm cluster as far as it was handed in."""
+"""The kubeadm cluster to migrate, as described by the provided files and API objects."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -12,45 +12,41 @@ from talos_stacks.migration.kubeadm.static_pods import other_pods, static_pods
 
 
 class Existing:
-    """Everything that was read, by what it is. Raises FindingsError where there is no ClusterConfiguration to go by."""
+    """The provided objects, looked up by kind. Raises FindingsError without exactly one valid ClusterConfiguration."""
 
     def __init__(self, objects: Sequence[Object]) -> None:
-        """Sort out what was read."""
         self._objects = objects
-        found = self.all("ClusterConfiguration")
-        if len(found) != 1:
-            files = ", ".join(each.file for each in found) or "none"
-            message = f"one ClusterConfiguration is needed; there is: {files}"
-            cure = "give the ConfigMap kubeadm-config of kube-system, or --kubeconfig"
+        matches = self.all("ClusterConfiguration")
+        if len(matches) != 1:
+            files = ", ".join(item.file for item in matches) or "none"
+            message = f"exactly one ClusterConfiguration is needed, found: {files}"
+            cure = "pass the ConfigMap kube-system/kubeadm-config, or --kubeconfig"
             raise FindingsError([Finding(Place(file="input"), message, cure)])
-        self.configuration = ClusterConfiguration(found[0])
+        self.configuration = ClusterConfiguration(matches[0])
         self.pods = static_pods(objects)
         self.other_pods = other_pods(objects)
 
     def all(self, kind: str) -> list[Object]:
-        """Return everything of a kind; ``audit.k8s.io/Policy`` is one of a group that other groups have too."""
+        """Return all objects of a kind. Qualify an ambiguous kind with its API group: ``audit.k8s.io/Policy``."""
         group, _, name = kind.rpartition("/")
-        found = [each for each in self._objects if each.kind == name]
-        return [each for each in found if str(each.value.get("apiVersion")).startswith(f"{group}/")] if group else found
+        matches = [item for item in self._objects if item.kind == name]
+        if group:
+            return [item for item in matches if str(item.value.get("apiVersion")).startswith(f"{group}/")]
+        return matches
 
     def one(self, kind: str) -> Object | None:
-        """Return the first of a kind; None where it was not handed in."""
+        """Return the first object of a kind, or None if none was provided."""
         return next(iter(self.all(kind)), None)
 
     def running(self, section: str, out: Transcript) -> Running:
-        """Return how a component runs."""
+        """Return a component's effective settings."""
         return running(section, self.configuration, self.pods, out)
 
     def document(self, kind: str, argument: Argument, name: str, out: Transcript) -> Mapping[str, Any] | None:
-        """Return what is in the file that an argument names; refuse the argument where that was not handed in."""
-        found = self.one(kind)
-        if found is None:
-            cure = "give that file too" + (", or waive it to leave it out" if name else "")
-            out.refuse(
-                argument.place,
-                argument.value,
-                f"is a file with a {kind.rpartition('/')[2]}, which is not there",
-                cure,
-                name,
-            )
-        return found.value if found else None
+        """Return the content of the file that a flag refers to. Reject the flag if that file was not provided."""
+        document = self.one(kind)
+        if document is None:
+            message = f"refers to a file of kind {kind.rpartition('/')[2]}, which was not provided"
+            cure = "pass that file too" + (", or waive this to drop it" if name else "")
+            out.refuse(argument.place, argument.value, message, cure, name)
+        return document.value if document else None

@@ -1,4 +1,7 @@
-"""A cluster that runs and is managed otherwise, as a stack: docs/importing.md."""
+"""Import a running Talos cluster that another tool manages: derive a stack file, patches and secrets.
+
+See docs/importing.md.
+"""
 
 from talos_stacks.migration.talos.derive_patches import DISKS
 from talos_stacks.migration.talos.files import Said, machine_each, machines_in

@@ -1,4 +1,4 @@
-"""What has to be patched so that one configuration becomes another, and what of that several machines share."""
+"""Derive the patches that turn one machine config into another, and find the part that several nodes share."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -10,91 +10,91 @@ from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_machines
 
 DELETE = {"$patch": "delete"}
-_NAMES = ("apiVersion", "kind", "name")
+_IDENTITY_KEYS = ("apiVersion", "kind", "name")
 DISKS = frozenset({("machine", "install", "disk"), ("machine", "install", "diskSelector")})
-"""Where Talos goes when it is installed anew: the stack file names the disk, and no patch."""
-_WHOLE = frozenset({("cluster", "apiServer", "auditPolicy")})
-"""Maps that a patch replaces, and does not merge with."""
+"""The install disk fields. The stack file sets them, so they are never patched."""
+_REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
+"""Maps that a patch replaces rather than merges."""
 _LABELS = ("nodeLabels", "nodeAnnotations")
-"""Maps in which an empty text is a value."""
+"""Maps in which an empty string is a value."""
 
 
 @dataclass(frozen=True)
 class Difference:
-    """Two patches by document: one cannot take a value away and set it again."""
+    """Two patches, keyed by document. One patch cannot both delete a value and set it again."""
 
     removed: Documents = field(default_factory=dict, repr=False)
     added: Documents = field(default_factory=dict, repr=False)
 
 
 def difference(old: Documents, new: Documents) -> Difference:
-    """Return what makes ``new`` of ``old``, but for machine secrets."""
-    removed, added = _maps(old.get(MAIN) or {}, new.get(MAIN) or {}, ())
-    without: dict[str, Any] = {MAIN: removed} if removed else {}
-    more: dict[str, Any] = {MAIN: added} if added else {}
-    for title in [*old, *(each for each in new if each not in old)]:
+    """Return the patches that turn ``old`` into ``new``, ignoring machine secrets."""
+    removed, added = _diff_maps(old.get(MAIN) or {}, new.get(MAIN) or {}, ())
+    removals: dict[str, Any] = {MAIN: removed} if removed else {}
+    additions: dict[str, Any] = {MAIN: added} if added else {}
+    for title in [*old, *(name for name in new if name not in old)]:
         if title == MAIN or old.get(title) == new.get(title):
             continue
         if title in old:
-            without[title] = {key: old[title][key] for key in _NAMES if key in old[title]} | DELETE
+            removals[title] = {key: old[title][key] for key in _IDENTITY_KEYS if key in old[title]} | DELETE
         if title in new:
-            more[title] = new[title]
-    return Difference(without, more)
+            additions[title] = new[title]
+    return Difference(removals, additions)
 
 
 def shared(differences: Sequence[Difference]) -> Difference:
-    """Return what all of them have."""
-    return Difference(*(_common([getattr(each, side) for each in differences]) for side in ("removed", "added")))
+    """Return the part that all differences have in common."""
+    return Difference(*(_common([getattr(item, side) for item in differences]) for side in ("removed", "added")))
 
 
-def _maps(old: Mapping[str, Any], new: Mapping[str, Any], path: Path) -> tuple[dict[str, Any], dict[str, Any]]:
+def _diff_maps(old: Mapping[str, Any], new: Mapping[str, Any], path: Path) -> tuple[dict[str, Any], dict[str, Any]]:
     removed: dict[str, Any] = {}
     added: dict[str, Any] = {}
-    for key in [*old, *(each for each in new if each not in old)]:
-        place = (*path, key)
-        without: Any
-        more: Any
+    for key in [*old, *(name for name in new if name not in old)]:
+        key_path = (*path, key)
+        removals: Any
+        additions: Any
         before, after = old.get(key, MISSING), new.get(key, MISSING)
-        if before == after or is_machines(place) or place in DISKS:
+        if before == after or is_machines(key_path) or key_path in DISKS:
             continue
-        if isinstance(before, dict) and isinstance(after, dict) and place not in _WHOLE:
-            without, more = _maps(before, after, place)
-        elif _is_nothing(after, place):  # which a patch cannot set
-            without, more = {} if _is_nothing(before, place) else DELETE, {}
-        elif _is_nothing(before, place) or not isinstance(after, dict | list):
-            without, more = {}, after
-        elif isinstance(before, list) and isinstance(after, list) and _is_longer(before, after):
-            without, more = {}, after[len(before) :]
+        if isinstance(before, dict) and isinstance(after, dict) and key_path not in _REPLACED_MAPS:
+            removals, additions = _diff_maps(before, after, key_path)
+        elif _is_empty(after, key_path):  # a patch cannot set an empty value
+            removals, additions = {} if _is_empty(before, key_path) else DELETE, {}
+        elif _is_empty(before, key_path) or not isinstance(after, dict | list):
+            removals, additions = {}, after
+        elif isinstance(before, list) and isinstance(after, list) and _is_appended(before, after):
+            removals, additions = {}, after[len(before) :]
         else:
-            without, more = DELETE, after
-        if without:
-            removed[key] = without
-        if not _is_nothing(more, place):
-            added[key] = more
+            removals, additions = DELETE, after
+        if removals:
+            removed[key] = removals
+        if not _is_empty(additions, key_path):
+            added[key] = additions
     return removed, added
 
 
-def _is_nothing(value: Any, place: Path) -> bool:
-    if value == "" and place[-2] in _LABELS:
+def _is_empty(value: Any, key_path: Path) -> bool:
+    if value == "" and key_path[-2] in _LABELS:
         return False
     return value is MISSING or (not value and value is not False)
 
 
-def _is_longer(old: list[Any], new: list[Any]) -> bool:
-    """Whether a patch only has to append: to a list of texts, as entries with names are merged."""
-    return new[: len(old)] == old and all(isinstance(each, str) for each in new)
+def _is_appended(old: list[Any], new: list[Any]) -> bool:
+    """Return whether a patch only needs to append. This is limited to strings, because named entries are merged."""
+    return new[: len(old)] == old and all(isinstance(item, str) for item in new)
 
 
-def _common(trees: Sequence[Mapping[str, Any]], above: Path = ()) -> dict[str, Any]:
-    """Return what is the same in all trees. Documents with a kind are taken whole."""
-    found: dict[str, Any] = {}
+def _common(trees: Sequence[Mapping[str, Any]], parent: Path = ()) -> dict[str, Any]:
+    """Return what is equal in all trees. Documents with a kind are compared as a whole."""
+    common: dict[str, Any] = {}
     first, *others = trees
     for key, value in first.items():
-        values, place = [each.get(key, MISSING) for each in others], (*above, key)
-        if all(each == value for each in values):
-            found[key] = value
-        elif place[0] != MAIN or place[1:] in _WHOLE:
+        values, key_path = [other.get(key, MISSING) for other in others], (*parent, key)
+        if all(other == value for other in values):
+            common[key] = value
+        elif key_path[0] != MAIN or key_path[1:] in _REPLACED_MAPS:
             continue
-        elif all(isinstance(each, dict) and each != DELETE for each in (value, *values)):
-            found[key] = _common([value, *values], place)
-    return {key: value for key, value in found.items() if value != {}}
+        elif all(isinstance(other, dict) and other != DELETE for other in (value, *values)):
+            common[key] = _common([value, *values], key_path)
+    return {key: value for key, value in common.items() if value != {}}

@@ -1,4 +1,4 @@
-"""The files that ``talosctl gen config`` and people write: whole configurations, and patches of one machine each."""
+"""Find the nodes in a set of files: full configs from ``talosctl gen config``, and per-node patches."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -11,13 +11,13 @@ from talos_stacks.machinery.documents import write_documents
 from talos_stacks.machinery.patches import apply_patches, read_patch
 from talos_stacks.migration.talos.machine import Machine
 
-_ADD = "add what `talosctl gen config` makes for all machines of a type"
-_SAY = "name it: --control-plane NAME=ADDRESS, or --worker NAME=ADDRESS"
+_BASE_CONFIG_HINT = "add the base config that `talosctl gen config` generates for this machine type"
+_NODE_FLAG_HINT = "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS"
 
 
 @dataclass(frozen=True)
 class Said:
-    """What a person says of a machine: its files may not."""
+    """A node as specified on the command line, for details that its files lack."""
 
     name: str
     machine_type: str
@@ -25,69 +25,73 @@ class Said:
 
 
 def machines_in(texts: Mapping[str, str], said: Sequence[Said] = ()) -> tuple[Machine, ...]:
-    """Return the machines that files describe, by their names; raises FindingsError with everything that is unclear.
+    """Return the nodes that the files describe. Raises FindingsError with all errors at once.
 
-    A whole configuration with a host name is a machine's own. One without is for all machines of its type; other files
-    are patches of it, each for the machine whose host name it sets, or whose name the file has.
+    A full config with a hostname belongs to one node. One without is the base config for its machine type. Any other
+    file is a patch for the node whose hostname it sets, or else the node that the file is named after.
     """
-    read, known = _read(texts), {each.name: each for each in said}
-    whole = {file: each for file, each in read.items() if each.find("machine", "token")}
-    types = {each.machine_type: each for each in whole.values() if not each.hostname}
-    machines = [_machine(file, each, known) for file, each in whole.items() if each.hostname]
-    found = []
-    for file in read.keys() - whole.keys():
-        name = read[file].hostname or PurePath(file).name.partition(".")[0]
+    configs, known = _parse_files(texts), {node.name: node for node in said}
+    full_configs = {file: config for file, config in configs.items() if config.find("machine", "token")}
+    base_configs = {config.machine_type: config for config in full_configs.values() if not config.hostname}
+    machines = [_machine(file, config, known) for file, config in full_configs.items() if config.hostname]
+    errors = []
+    for file in configs.keys() - full_configs.keys():
+        name = configs[file].hostname or PurePath(file).name.partition(".")[0]
         kind = known[name].machine_type if name in known else ""
-        if kind in types:
-            machines.append(_machine(file, _patched(types[kind], texts[file]), known, name))
+        if kind in base_configs:
+            machines.append(_machine(file, _apply_patch(base_configs[kind], texts[file]), known, name))
         elif kind:
-            found.append(Finding(Place(file=file), f"is a patch for {name}, and there is no {kind}.yaml", _ADD))
+            errors.append(
+                Finding(Place(file=file), f"is a patch for {name}, but {kind}.yaml is missing", _BASE_CONFIG_HINT)
+            )
         else:
-            found.append(Finding(Place(file=file), f"does not say whether {name} is a control plane", _SAY))
-    there = {each.name for each in machines}
+            errors.append(
+                Finding(Place(file=file), f"does not show whether {name} is a control plane node", _NODE_FLAG_HINT)
+            )
+    names = {machine.name for machine in machines}
     machines += [
-        _machine(f"{each.name}, by {each.machine_type}.yaml", types[each.machine_type], known, each.name)
-        for each in said
-        if each.name not in there and each.machine_type in types
+        _machine(f"{node.name}, from {node.machine_type}.yaml", base_configs[node.machine_type], known, node.name)
+        for node in said
+        if node.name not in names and node.machine_type in base_configs
     ]
-    if found or not machines:
-        raise FindingsError(found or [Finding(Place(), "the files name no machine", _SAY)])
-    return tuple(sorted(machines, key=lambda each: (not each.is_control_plane, each.name)))
+    if errors or not machines:
+        raise FindingsError(errors or [Finding(Place(), "the files do not identify any node", _NODE_FLAG_HINT)])
+    return tuple(sorted(machines, key=lambda machine: (not machine.is_control_plane, machine.name)))
 
 
 def machine_each(texts: Mapping[str, str], names: Iterable[str]) -> tuple[Machine, ...]:
-    """Return the machines of files that are one machine's each; raises FindingsError.
+    """Return one node per file. Raises FindingsError.
 
-    One without a host name has it at the end of its file's name: one of ``names``.
+    If a config has no hostname, its file name must end with one of ``names``.
     """
     known = list(names)
-    found = []
-    for file, each in _read(texts).items():
+    machines = []
+    for file, config in _parse_files(texts).items():
         stem = PurePath(file).stem
-        name = each.hostname or max(filter(stem.endswith, known), key=len, default=stem)
-        found.append(_machine(file, each, {}, name))
-    return tuple(found)
+        name = config.hostname or max(filter(stem.endswith, known), key=len, default=stem)
+        machines.append(_machine(file, config, {}, name))
+    return tuple(machines)
 
 
-def _read(texts: Mapping[str, str]) -> dict[str, Configuration]:
-    read, found = {}, []
+def _parse_files(texts: Mapping[str, str]) -> dict[str, Configuration]:
+    configs, errors = {}, []
     for file, text in texts.items():
         try:
-            read[file] = parse_configuration(text)
+            configs[file] = parse_configuration(text)
         except ConfigError as error:
-            cure = "leave it out if it is neither a machine configuration nor a patch of one"
-            found += [Finding(Place(file, each.line), each.message, cure) for each in error.problems]
-    if found:
-        raise FindingsError(found)
-    return read
+            cure = "omit this file if it is neither a machine config nor a patch"
+            errors += [Finding(Place(file, problem.line), problem.message, cure) for problem in error.problems]
+    if errors:
+        raise FindingsError(errors)
+    return configs
 
 
-def _machine(source: str, read: Configuration, known: Mapping[str, Said], name: str = "") -> Machine:
-    name = name or read.hostname
-    return Machine(source, read, name, known[name].address if name in known else None)
+def _machine(source: str, config: Configuration, known: Mapping[str, Said], name: str = "") -> Machine:
+    name = name or config.hostname
+    return Machine(source, config, name, known[name].address if name in known else None)
 
 
-def _patched(base: Configuration, text: str) -> Configuration:
-    documents = [each.copy() for each in base.documents]
+def _apply_patch(base: Configuration, text: str) -> Configuration:
+    documents = [document.copy() for document in base.documents]
     patched = apply_patches(documents, [read_patch(text, base.release)], base.release)
     return parse_configuration(write_documents(patched, base.release))

@@ -1,4 +1,4 @@
-"""The images of a cluster that runs: a stack file says what is in them, an installer is named after that."""
+"""Derive a stack file's ``images`` by matching candidate schematics against each node's installer image."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
@@ -12,53 +12,53 @@ from talos_stacks.topology import IMAGE_FACTORY, Image
 
 
 def images_of(machines: Sequence[Machine]) -> dict[str, Any]:
-    """Return ``images`` and ``imageFactory``, as far as the names of installers tell them."""
-    known = {machine.name: each for machine in machines if (each := _image(machine)) is not None}
-    there = list(known.values())
-    kinds = [each for index, each in enumerate(there) if each not in there[:index]]
-    kinds.sort(key=there.count, reverse=True)
-    images = {f"image{number}" if number else "default": each for number, each in enumerate(kinds)}
-    found: dict[str, Any] = {"images": images} if any(kinds) else {}
+    """Return the keys ``images`` and ``imageFactory``, where the installer images identify them."""
+    known = {machine.name: image for machine in machines if (image := _match_image(machine)) is not None}
+    used = list(known.values())
+    distinct = [image for index, image in enumerate(used) if image not in used[:index]]
+    distinct.sort(key=used.count, reverse=True)
+    images = {f"image{number}" if number else "default": image for number, image in enumerate(distinct)}
+    settings: dict[str, Any] = {"images": images} if any(distinct) else {}
     factories = {f"https://{machine.installer.partition('/')[0]}" for machine in machines if machine.name in known}
     if len(factories) == 1 and factories != {IMAGE_FACTORY}:
-        found["imageFactory"] = factories.pop()
-    return found
+        settings["imageFactory"] = factories.pop()
+    return settings
 
 
 def image_of(machine: Machine, images: Mapping[str, Any]) -> dict[str, str]:
-    """Return a node's ``image``; nothing where it has the default one."""
-    own = _image(machine)
-    name = next((name for name, each in images.items() if each == own), "default")
+    """Return a node's ``image`` key, or an empty mapping if it uses the default image."""
+    node_image = _match_image(machine)
+    name = next((name for name, image in images.items() if image == node_image), "default")
     return {} if name == "default" else {"image": name}
 
 
 def images_in(schematics: Any) -> Iterator[dict[str, Any]]:
-    """Yield the images of all schematics of the Image Factory in a value, as a stack file has them."""
+    """Yield every Image Factory schematic nested in a value, in the stack file's format."""
     if isinstance(schematics, dict) and ("customization" in schematics or "overlay" in schematics):
-        yield _in_words(schematics)
+        yield _image_settings(schematics)
     elif isinstance(schematics, dict | list):
-        for each in schematics.values() if isinstance(schematics, dict) else schematics:
-            yield from images_in(each)
+        for item in schematics.values() if isinstance(schematics, dict) else schematics:
+            yield from images_in(item)
 
 
-def _in_words(schematic: Mapping[str, Any]) -> dict[str, Any]:
+def _image_settings(schematic: Mapping[str, Any]) -> dict[str, Any]:
     customization = schematic.get("customization") or {}
-    found = {
+    settings = {
         "extensions": (customization.get("systemExtensions") or {}).get("officialExtensions"),
         "extraKernelArgs": customization.get("extraKernelArgs"),
         "overlay": schematic.get("overlay"),
     }
-    return {key: value for key, value in found.items() if value}
+    return {key: value for key, value in settings.items() if value}
 
 
-def _image(machine: Machine) -> dict[str, Any] | None:
-    """Return what is in a machine's image; None where nothing is known that makes the name of its installer."""
+def _match_image(machine: Machine) -> dict[str, Any] | None:
+    """Return a node's image settings, or None if no known schematic produces its installer image."""
     host = machine.installer.partition("/")[0]
-    for said, secure in product((*machine.images, {}), (False, True)):
+    for candidate, secure in product((*machine.images, {}), (False, True)):
         try:
-            id_ = Schematic.of(Image.model_validate(said)).id
-        except ValidationError:  # one that no stack can have
+            id_ = Schematic.of(Image.model_validate(candidate)).id
+        except ValidationError:  # not expressible in a stack file
             continue
         if installer(host, "metal", id_, machine.talos, secure_boot=secure) == machine.installer:
-            return {**said, **({"secureBoot": True} if secure else {})}
+            return {**candidate, **({"secureBoot": True} if secure else {})}
     return None

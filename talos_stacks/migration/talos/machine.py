@@ -1,4 +1,4 @@
-"""A machine of a cluster that runs, as its configuration describes it."""
+"""A node of the cluster to import, as described by its machine config."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -16,9 +16,9 @@ _IMAGE = re.compile(r"(?P<name>[^@]+?):(?P<tag>v[0-9][^:/@]*)(@.*)?")
 
 @dataclass(frozen=True)
 class Virtual:
-    """A virtual machine that the stack adopts: ``platform`` and the keys of its node, as a stack file has them.
+    """An existing VM that the stack adopts. All fields are in the stack file's format.
 
-    ``network`` is what that has where no configuration says it.
+    ``network`` holds the defaults for values that the machine configs do not set.
     """
 
     platform: Mapping[str, Any]
@@ -28,111 +28,113 @@ class Virtual:
 
 @dataclass(frozen=True)
 class Machine:
-    """Its name and address, where they were asked or said; otherwise they are read from its configuration."""
+    """A node and its machine config. ``said_name`` and ``said_address`` override the values in the config."""
 
     source: str
-    """What the configuration came from, for messages: a file, or an address."""
+    """The file or address that the config came from, for messages."""
     configuration: Configuration = field(repr=False)
     said_name: str = ""
     said_address: IPv4Address | None = None
     disk: Mapping[str, str] = field(default_factory=dict)
-    """What selects the disk that Talos is on, as a stack file has it; nothing where only the machine knows."""
+    """The system disk's selector, in the stack file's format. Empty if the node was not queried."""
     images: tuple[Mapping[str, Any], ...] = ()
-    """Images as a stack file has them, one of which may be its own: that is named after what is in it."""
+    """Candidate images in the stack file's format. The schematic ID in the installer image identifies the right one."""
 
     virtual: Virtual | None = None
-    """What it is on its platform; None where the stack only manages what runs on it."""
+    """The node's VM, or None if the stack manages only Talos on it."""
 
     @property
     def name(self) -> str:
-        """Its host name without a domain, as its Node has it; empty where it asks a DHCP server for one."""
+        """The Node name, which is the hostname without its domain. Empty if DHCP assigns the hostname."""
         return node_name(self.said_name or self.configuration.hostname)
 
     @cached_property
     def address(self) -> IPv4Address | None:
-        """Where it is reached: of several the first that kubelet may take. None where a DHCP server decides."""
+        """The first static address, preferring those in the kubelet's subnets. None if DHCP assigns the address."""
         if self.said_address:
             return self.said_address
-        found = [each.ip for each in self._interfaces]
-        allowed = [each for each in found if any(each in network for network in self._kubelet_networks)]
-        return next(iter([*allowed, *found]), None)
+        addresses = [interface.ip for interface in self._interfaces]
+        allowed = [ip for ip in addresses if any(ip in network for network in self._kubelet_networks)]
+        return next(iter([*allowed, *addresses]), None)
 
     @property
     def network(self) -> IPv4Network | None:
-        """The subnet of its address, as far as the configuration says it."""
-        own = next((each.network for each in self._interfaces if each.ip == self.address), None)
-        around = (each for each in self._kubelet_networks if self.address and self.address in each)
-        return own or next(around, None)
+        """The subnet of the node's address, if the config has it."""
+        static = next((interface.network for interface in self._interfaces if interface.ip == self.address), None)
+        containing = (network for network in self._kubelet_networks if self.address and self.address in network)
+        return static or next(containing, None)
 
     @property
     def vip(self) -> str | None:
-        """The IPv4 address that the control planes share, as far as its configuration says it."""
-        return next((each for each in self.configuration.vips if ip_address(each).version == 4), None)
+        """The control plane's shared IPv4 address, if the config has one."""
+        return next((vip for vip in self.configuration.vips if ip_address(vip).version == 4), None)
 
     @property
     def cluster(self) -> str:
-        """The name of its cluster."""
+        """The cluster name."""
         return self.configuration.cluster_name
 
     @property
     def is_control_plane(self) -> bool:
-        """Whether it runs etcd and the Kubernetes API."""
+        """Whether the node runs etcd and the Kubernetes API server."""
         return self.configuration.machine_type == "controlplane"
 
     @property
     def installer(self) -> str:
-        """The image that Talos was installed from, and is again; by its present name where it has an older one."""
+        """The installer image, with a legacy Image Factory name converted to the current one."""
         return present_name(str(self.configuration.find("machine", "install", "image") or ""))
 
     @property
     def talos(self) -> Version | None:
-        """The release of its installer."""
+        """The Talos version, from the installer's tag."""
         return tag_of(self.installer)
 
     @property
     def kubernetes(self) -> Version | None:
-        """The release of its kubelet."""
+        """The Kubernetes version, from the kubelet image's tag."""
         return tag_of(str(self.configuration.find("machine", "kubelet", "image") or ""))
 
     def missing(self) -> Iterator[Finding]:
-        """Yield what has to be said of it."""
-        place = Place(file=self.source)
+        """Yield an error for each detail that the user must provide."""
+        location = Place(file=self.source)
         if not self.name:
-            yield Finding(place, "has no host name", "name the machine: --control-plane NAME=ADDRESS, or --worker")
+            yield Finding(location, "has no hostname", "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS")
         if not self.address:
-            named = self.name or "NAME"
+            label = self.name or "NAME"
             yield Finding(
-                place,
-                f"{named} has no address of its own",
-                f"say where it is: --control-plane {named}=ADDRESS, or --worker",
+                location,
+                f"{label} has no static address",
+                f"pass --control-plane {label}=ADDRESS or --worker {label}=ADDRESS",
             )
 
     @cached_property
     def _interfaces(self) -> list[IPv4Interface]:
         return [
-            found for text in _addresses(self.configuration) if isinstance(found := ip_interface(text), IPv4Interface)
+            interface
+            for text in _addresses(self.configuration)
+            if isinstance(interface := ip_interface(text), IPv4Interface)
         ]
 
     @cached_property
     def _kubelet_networks(self) -> list[IPv4Network]:
         subnets = self.configuration.find("machine", "kubelet", "nodeIP", "validSubnets") or ()
-        return [IPv4Network(each) for each in subnets if re.fullmatch(r"[0-9.]+/[0-9]+", str(each))]
+        return [IPv4Network(subnet) for subnet in subnets if re.fullmatch(r"[0-9.]+/[0-9]+", str(subnet))]
 
 
 def node_name(host: str) -> str:
-    """Return what Talos calls the Node of a host."""
+    """Return the Node name that Talos derives from a hostname."""
     return host.partition(".")[0].lower()
 
 
 def present_name(installer: str) -> str:
-    """Return what the Image Factory calls an installer since there is one for each platform."""
+    """Convert a legacy Image Factory installer name to the current, per-platform one."""
     return installer.replace("/installer/", "/metal-installer/")
 
 
 def tag_of(image: str) -> Version | None:
-    """Return the release that an image is tagged with."""
-    found = _IMAGE.fullmatch(image)
-    return read_version(found["tag"]) if found else None
+    """Return the version in an image's tag."""
+    match = _IMAGE.fullmatch(image)
+    return read_version(match["tag"]) if match else None
 
 
 def _addresses(configuration: Configuration) -> Iterator[str]:
@@ -142,4 +144,4 @@ def _addresses(configuration: Configuration) -> Iterator[str]:
             yield from map(str, part.get("addresses") or ())
     for document in configuration.documents:
         entries: Any = document.values.get("addresses") or ()
-        yield from (str(each["address"]) for each in entries if isinstance(each, dict) and "address" in each)
+        yield from (str(entry["address"]) for entry in entries if isinstance(entry, dict) and "address" in entry)

@@ -1,4 +1,4 @@
-"""What means the same to Talos, however it is written."""
+"""Normalize machine configs, so that equivalent ones compare equal."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -9,36 +9,38 @@ from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT
 from talos_stacks.migration.talos.machine import Machine, present_name
 from talos_stacks.versions import Contract
 
-_HOST_NAME = "HostnameConfig"
+_HOSTNAME_KIND = "HostnameConfig"
 
 
 def meant(documents: Documents, machine: Machine, contract: Contract) -> Documents:
-    """Return a configuration of a machine in one form where several mean the same.
+    """Return a node's machine config in canonical form.
 
-    Its host name is where the contract has it, also where it was made up once. An interface that does not say whether
-    it asks for an address asks for none. An installer has its present name. A disk is ignored beside what selects one.
-    A worker has no settings for control planes, which it ignores.
+    - The hostname is explicit, even if it was generated, and is in the document that the contract uses.
+    - ``dhcp: false`` is removed, because it is the default.
+    - The installer image has its current name.
+    - ``install.disk`` is removed if there is a disk selector, which takes precedence.
+    - Control plane settings are removed from a worker, which ignores them.
     """
     main = documents.get(MAIN) or {}
     for path in () if machine.is_control_plane else FOR_CONTROL_PLANES:
         main = _without(main, path)
-    named = _at(main, "machine", "network").get("hostname") or documents.get(_HOST_NAME, {}).get("hostname")
-    name = named or machine.name
+    configured = _at(main, "machine", "network").get("hostname") or documents.get(_HOSTNAME_KIND, {}).get("hostname")
+    name = configured or machine.name
     main = _without(main, ("machine", "network", "hostname"))
     devices = _at(main, "machine", "network").get("interfaces")
     if devices:
-        plain = [{key: value for key, value in each.items() if key != "dhcp" or value} for each in devices]
+        plain = [{key: value for key, value in device.items() if key != "dhcp" or value} for device in devices]
         main = _with(main, ("machine", "network", "interfaces"), plain)
     if _at(main, "machine", "install").get("diskSelector"):
         main = _without(main, ("machine", "install", "disk"))
     image = _at(main, "machine", "install").get("image")
     if isinstance(image, str):
         main = _with(main, ("machine", "install", "image"), present_name(image))
-    others = {title: values for title, values in documents.items() if title not in (MAIN, _HOST_NAME)}
+    others = {title: values for title, values in documents.items() if title not in (MAIN, _HOSTNAME_KIND)}
     if contract < HOSTNAME_DOCUMENT:
         return {MAIN: _with(main, ("machine", "network", "hostname"), name), **others}
-    document = {"apiVersion": "v1alpha1", "kind": _HOST_NAME, "auto": "off", "hostname": name}
-    return {MAIN: main, **others, _HOST_NAME: document}
+    document = {"apiVersion": "v1alpha1", "kind": _HOSTNAME_KIND, "auto": "off", "hostname": name}
+    return {MAIN: main, **others, _HOSTNAME_KIND: document}
 
 
 def _at(values: Mapping[str, Any], *path: str) -> Mapping[str, Any]:
@@ -48,15 +50,15 @@ def _at(values: Mapping[str, Any], *path: str) -> Mapping[str, Any]:
 
 
 def _with(values: Mapping[str, Any], path: tuple[str, ...], value: Any) -> dict[str, Any]:
-    key, *below = path
-    return {**values, key: _with(values.get(key) or {}, tuple(below), value) if below else value}
+    key, *rest_of_path = path
+    return {**values, key: _with(values.get(key) or {}, tuple(rest_of_path), value) if rest_of_path else value}
 
 
 def _without(values: Mapping[str, Any], path: tuple[str, ...]) -> dict[str, Any]:
-    """Return a map without a value in it, and without the maps that held nothing else."""
-    key, *below = path
-    rest = {each: value for each, value in values.items() if each != key}
-    if key not in values or not below:
+    """Return a copy without the value at ``path``, and without any parent map that becomes empty."""
+    key, *rest_of_path = path
+    rest = {name: value for name, value in values.items() if name != key}
+    if key not in values or not rest_of_path:
         return rest
-    inner = _without(values[key] or {}, tuple(below))
-    return {each: inner if each == key else value for each, value in values.items()} if inner else rest
+    inner = _without(values[key] or {}, tuple(rest_of_path))
+    return {name: inner if name == key else value for name, value in values.items()} if inner else rest

@@ -1,4 +1,4 @@
-"""A cluster that runs becomes a stack: a stack file, patches and secrets that make the configurations it has."""
+"""Import a running cluster: generate a stack file, patches and secrets that reproduce its machine configs."""
 
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -22,62 +22,62 @@ from talos_stacks.migration.talos.stack import stack_of
 from talos_stacks.migration.talos.writing import Secrets, patch_files, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 
-_BROKEN = frozenset(
+_UNWAIVABLE = frozenset(
     (
         *("yaml", "key-twice", "mapping", "json-patch", "kind-and-version", "unknown-kind", "unknown-key"),
         *("patch-word", "wrong-type", "cannot-be-merged", "talos-refuses"),
     )
 )
-"""Checks of what no machine could run with: nothing to be waived."""
-_REASON = "the cluster ran like this before it was imported"
+"""Checks that cannot be waived, because no node could run with a config that fails them."""
+_REASON = "the cluster was configured this way before the import"
 
 
 @dataclass(frozen=True)
 class Adopted:
-    """``files`` are texts by their paths in a checkout; ``secrets`` the values that they ask for by name."""
+    """The result of an import. ``files`` maps project paths to content, and ``secrets`` holds the values they use."""
 
     files: Mapping[str, str]
     secrets: Mapping[str, str] = field(repr=False)
     bundle: Bundle = field(repr=False)
     plan: Plan
-    """What follows from the files, with something in place of what has to be filled in."""
+    """The plan for the generated files, with placeholders for the blanks."""
     waived: tuple[Finding, ...]
-    """What the checks would refuse in a new cluster."""
+    """The findings that would be errors in a new cluster."""
     blanks: Mapping[str, Blank]
-    """What only a person can say, by its place in the topology."""
+    """The values that the user must fill in, by path in the topology."""
 
 
 def adopt(machines: Sequence[Machine], stack: str, patches: Path) -> Adopted:
-    """Return the stack that machines run by; ``patches`` are those of the checkout, which apply to them too.
+    """Generate a stack that reproduces the nodes' configs. ``patches`` is the project's patch directory.
 
-    Raises FindingsError with everything that is in the way.
+    Raises FindingsError with all errors at once.
     """
-    bundle = secrets_of(next((each for each in machines if each.is_control_plane), machines[0])).bundle
-    written = stack_of(machines, bundle)
-    cluster = with_stand_ins(written)
+    bundle = secrets_of(next((machine for machine in machines if machine.is_control_plane), machines[0])).bundle
+    with_blanks = stack_of(machines, bundle)
+    cluster = with_stand_ins(with_blanks)
     secrets, files = Secrets(), dict[str, str]()
     with TemporaryDirectory(prefix="talos-stacks-") as folder:
         root = Path(folder, "patches")
         shutil.copytree(patches, root)
         for groups in _groups(machines):
-            made = _differences(_plan(cluster, root), machines, bundle, secrets)
+            remaining = _differences(_render_plan(cluster, root), machines, bundle, secrets)
             for level, members in groups.items():
-                common = shared([made[each.name] for each in members])
+                common = shared([remaining[machine.name] for machine in members])
                 new = patch_files(level, cluster["name"], common, secrets)
                 for file, text in new.items():
                     Path(folder, file).parent.mkdir(parents=True, exist_ok=True)
                     Path(folder, file).write_text(text, encoding="utf-8")
                 files |= new
-        waived = tuple(_refused(cluster, root))
-        checks = dict.fromkeys(each.check for each in waived)
+        waived = tuple(_findings_to_waive(cluster, root))
+        checks = dict.fromkeys(finding.check for finding in waived)
         cluster["waivers"] = [{"check": check, "reason": _REASON} for check in checks]
         plan = make_plan(cluster, patches=root)
-    files = {f"Pulumi.{stack}.yaml": stack_file({**written, "waivers": cluster["waivers"]}), **files}
-    return Adopted(files, secrets.values, bundle, plan, waived, blanks_in(written))
+    files = {f"Pulumi.{stack}.yaml": stack_file({**with_blanks, "waivers": cluster["waivers"]}), **files}
+    return Adopted(files, secrets.values, bundle, plan, waived, blanks_in(with_blanks))
 
 
 def _groups(machines: Sequence[Machine]) -> Iterator[dict[str, list[Machine]]]:
-    """Yield levels of patches with their machines, the widest first: each is for what those before have left."""
+    """Yield the nodes of each patch level, widest level first. Each level covers what the previous ones left."""
     types = {
         name: [machine for machine in machines if machine.configuration.machine_type == name]
         for name in ("controlplane", "worker")
@@ -88,8 +88,8 @@ def _groups(machines: Sequence[Machine]) -> Iterator[dict[str, list[Machine]]]:
     yield {f"node/{machine.name}": [machine] for machine in machines}
 
 
-def _plan(cluster: Mapping[str, Any], root: Path) -> Plan:
-    """Return what is rendered, whatever the checks say of it; raises PlanError where nothing is."""
+def _render_plan(cluster: Mapping[str, Any], root: Path) -> Plan:
+    """Return the rendered plan even if checks fail. Raises PlanError if rendering fails."""
     try:
         return make_plan(cluster, patches=root)
     except PlanError as error:
@@ -98,24 +98,24 @@ def _plan(cluster: Mapping[str, Any], root: Path) -> Plan:
         return error.plan
 
 
-def _refused(cluster: Mapping[str, Any], root: Path) -> Iterable[Finding]:
-    """Return what the checks refuse; raises PlanError for what cannot be waived."""
+def _findings_to_waive(cluster: Mapping[str, Any], root: Path) -> Iterable[Finding]:
+    """Return the findings that need a waiver. Raises PlanError if any of them cannot be waived."""
     try:
         make_plan(cluster, patches=root)
     except PlanError as error:
-        if any(each.check in {"", *_BROKEN} for each in error.findings):
+        if any(finding.check in {"", *_UNWAIVABLE} for finding in error.findings):
             raise
         return error.findings
     return ()
 
 
 def _differences(plan: Plan, machines: Sequence[Machine], bundle: Bundle, secrets: Secrets) -> dict[str, Difference]:
-    """Return by name what has to be patched so that each machine gets what it has."""
-    found = {}
+    """Return the difference between the generated and the actual config of each node, by node name."""
+    by_node = {}
     for machine in machines:
         node = plan.topology.node(machine.name)
         patches = [filled(patch, secrets.values) for patch in plan.patches[node.name]]
         text = generate_configuration(replace(arguments(plan.topology, node, patches, bundle), lenient=True))
         sides = alike([text, machine.configuration.text], str(plan.topology.talos_of(node)))
-        found[machine.name] = difference(*(meant(side, machine, plan.topology.versions.contract) for side in sides))
-    return found
+        by_node[machine.name] = difference(*(meant(side, machine, plan.topology.versions.contract) for side in sides))
+    return by_node

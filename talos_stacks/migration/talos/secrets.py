@@ -1,4 +1,4 @@
-"""The machine secrets of a cluster that runs: each of its control planes has them all."""
+"""Extract the machine secrets from a control plane node's config, which contains all of them."""
 
 from typing import Any
 
@@ -9,13 +9,13 @@ from talos_stacks.migration.talos.machine import Machine
 
 
 def secrets_of(control_plane: Machine) -> Imported:
-    """Return what ``talosctl gen secrets --from-controlplane-config`` takes; raises RefusedSecrets with every fault."""
+    """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises RefusedSecrets."""
     tree: dict[str, Any] = {}
-    for path, place in IN_BUNDLE.items():
+    for path, bundle_path in IN_BUNDLE.items():
         if value := control_plane.configuration.find(*path):
-            *around, last = place.split(".")
-            within = tree
-            for key in around:
-                within = within.setdefault(key, {})
-            within[last] = value
+            *parents, last = bundle_path.split(".")
+            parent = tree
+            for key in parents:
+                parent = parent.setdefault(key, {})
+            parent[last] = value
     return import_secrets_yaml(dump([tree]))

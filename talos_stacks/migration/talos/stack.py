@@ -1,4 +1,4 @@
-"""What a stack file says of a cluster that runs. What has no key there stays for patches."""
+"""Derive the stack file of a running cluster. Settings without a stack file key are left to patches."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -15,28 +15,28 @@ from talos_stacks.topology import Disk
 from talos_stacks.versions import Contract, Version
 
 DISK = Blank(
-    "the serial, wwid or busPath of the disk that Talos is on, as `talosctl get disks` shows it",
+    "the serial, wwid or busPath of the Talos system disk, from `talosctl get disks`",
     {"path": "/dev/disk/by-id/fill-in"},
 )
-"""What only the machine knows."""
+"""The blank for an install disk that the config does not identify."""
 _OLDEST = Contract(1, 8)
 
 
 def stack_of(machines: Sequence[Machine], bundle: Bundle) -> dict[str, Any]:
-    """Return the key ``cluster`` of a stack file; raises FindingsError with everything that has to be said first."""
-    found = [*(finding for machine in machines for finding in machine.missing()), *_misfits(machines)]
-    if found:
-        raise FindingsError(found)
+    """Return the value of the stack file key ``cluster``. Raises FindingsError with all errors at once."""
+    errors = [*(finding for machine in machines for finding in machine.missing()), *_conflicts(machines)]
+    if errors:
+        raise FindingsError(errors)
     first = next(machine for machine in machines if machine.is_control_plane)
     talos, kubernetes = first.talos, first.kubernetes
-    assert talos and kubernetes  # noqa: S101 - looked at above
+    assert talos and kubernetes  # noqa: S101 - checked above
     cluster, images = first.configuration.find("cluster") or {}, images_of(machines)
     return {
         "name": first.cluster.replace(".", "-").lower(),
         "versions": {
             "talos": str(talos),
             "kubernetes": str(kubernetes),
-            "contract": str(_contract(first, talos, kubernetes, bundle)),
+            "contract": str(_closest_contract(first, talos, kubernetes, bundle)),
         },
         "secrets": {"importFrom": "machineSecrets"},
         "endpoint": _with_port(first.configuration.endpoint),
@@ -49,44 +49,44 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle) -> dict[str, Any]:
 
 
 def _with_port(url: str) -> str:
-    """Return an endpoint as a stack file has it, which never leaves the port to be guessed."""
+    """Add the default HTTPS port, because a stack file's endpoint must have an explicit port."""
     parts = urlsplit(url)
     return url if parts.port else f"{parts.scheme}://{parts.netloc}:443"
 
 
-def _misfits(machines: Sequence[Machine]) -> Iterator[Finding]:
-    """Yield what does not fit into one stack file."""
+def _conflicts(machines: Sequence[Machine]) -> Iterator[Finding]:
+    """Yield the reasons why the nodes cannot share one stack file."""
     if not any(machine.is_control_plane for machine in machines):
-        yield Finding(Place(), "there is no control plane among the machines", "give the configuration of each machine")
-    for what, cure in (
-        ("cluster", "import one cluster after the other"),
-        ("talos", "bring all machines to one release first, with `talosctl upgrade`"),
-        ("kubernetes", "finish the upgrade of Kubernetes first, with `talosctl upgrade-k8s`"),
+        yield Finding(Place(), "none of the nodes is a control plane node", "pass the config of every node")
+    for attribute, label, cure in (
+        ("cluster", "cluster name", "import one cluster at a time"),
+        ("talos", "Talos version", "upgrade all nodes to one version first, with `talosctl upgrade`"),
+        ("kubernetes", "Kubernetes version", "finish the Kubernetes upgrade first, with `talosctl upgrade-k8s`"),
     ):
-        values = {getattr(machine, what): machine.source for machine in machines}
-        values.pop("", None)  # workers of an older contract do not know the name of their cluster
+        values = {getattr(machine, attribute): machine.source for machine in machines}
+        values.pop("", None)  # with an older contract, worker configs have no cluster name
         if None in values:
-            image = "machine.install.image" if what == "talos" else "machine.kubelet.image"
-            yield Finding(Place(file=values[None]), f"{image} has no version", "give it a tag, such as v1.13.9")
+            image = "machine.install.image" if attribute == "talos" else "machine.kubelet.image"
+            yield Finding(Place(file=values[None]), f"{image} has no version", "add a tag, such as v1.13.9")
         elif len(values) > 1:
-            said = ", ".join(f"{value} in {source}" for value, source in values.items())
-            yield Finding(Place(), f"there is more than one {what}: {said}", cure)
-    twice: set[str] = set()
-    for what in ("name", "address"):
+            sources = ", ".join(f"{value} in {source}" for value, source in values.items())
+            yield Finding(Place(), f"there is more than one {label}: {sources}", cure)
+    duplicates: set[str] = set()
+    for attribute in ("name", "address"):
         first: dict[object, str] = {}
         for machine in machines:
-            source = first.setdefault(getattr(machine, what), machine.source)
-            if source != machine.source and machine.source not in twice:
-                twice.add(machine.source)
-                message = f"has the {what} of {source}: {getattr(machine, what)}"
-                yield Finding(Place(file=machine.source), message, "leave one of the files out, or mend it")
+            source = first.setdefault(getattr(machine, attribute), machine.source)
+            if source != machine.source and machine.source not in duplicates:
+                duplicates.add(machine.source)
+                message = f"has the same {attribute} as {source}: {getattr(machine, attribute)}"
+                yield Finding(Place(file=machine.source), message, "omit or correct one of the files")
 
 
-def _contract(machine: Machine, talos: Version, kubernetes: Version, bundle: Bundle) -> Contract:
-    """Return the contract whose defaults are the most like a configuration; of equals the newest."""
+def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bundle: Bundle) -> Contract:
+    """Return the contract whose defaults are closest to a node's config. The newest wins a tie."""
 
     def differences(contract: Contract) -> int:
-        made = generate_configuration(
+        generated = generate_configuration(
             GenerateArgs(
                 machine.cluster,
                 machine.configuration.endpoint,
@@ -96,7 +96,7 @@ def _contract(machine: Machine, talos: Version, kubernetes: Version, bundle: Bun
                 str(kubernetes),
             )
         )
-        return len(compare(*alike([made, machine.configuration.text], str(talos))))
+        return len(compare(*alike([generated, machine.configuration.text], str(talos))))
 
     known = (Contract(1, minor) for minor in range(talos.contract.minor, _OLDEST.minor - 1, -1))
     return min(known, key=differences, default=talos.contract)
@@ -113,7 +113,7 @@ def _node(machine: Machine, images: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def disk_of(machine: Machine) -> dict[str, Any]:
-    """Return what selects the disk that Talos is on, if a machine or its configuration tells it from all others."""
+    """Return a selector that uniquely identifies the system disk, or an empty mapping if none is known."""
     install = machine.configuration.find("machine", "install") or {}
     for selector in (install.get("diskSelector") or {}, {"path": install.get("disk")}, machine.disk):
         try:

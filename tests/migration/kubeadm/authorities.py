@@ -1,4 +1,4 @@
-"""The PKI directory of a kubeadm cluster that does not exist, as texts by name."""
+"""Generate the PKI directory of a fake kubeadm cluster."""
 
 import io
 import tarfile
@@ -16,12 +16,12 @@ TOKEN = "abcdef.0123456789abcdef"
 
 
 def public(key: str) -> str:
-    """The public half of a private key, as kubeadm writes sa.pub."""
+    """Return the public key of a private key, in the format of kubeadm's sa.pub."""
     return read_key(key).public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
 
 
 def pki() -> dict[str, str]:
-    """New CAs and keys, each under the name of its file."""
+    """Return new CAs and keys, by file name."""
     files: dict[str, str] = {}
     for name in CAS.values():
         pair = authority(rsa.generate_private_key(65537, 2048))
@@ -31,18 +31,18 @@ def pki() -> dict[str, str]:
 
 
 def write(files: Mapping[str, str], folder: Path) -> None:
-    """Write texts into a folder."""
+    """Write files into a directory."""
     for name, text in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
 
 
 def packed(files: Mapping[str, str]) -> bytes:
-    """The same as a tar, as a control plane sends it."""
-    found = io.BytesIO()
-    with tarfile.open(fileobj=found, mode="w:gz") as archive:
+    """Return the files as a tar.gz archive."""
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w:gz") as archive:
         for name, text in files.items():
             member = tarfile.TarInfo(name)
             member.size = len(text.encode())
             archive.addfile(member, io.BytesIO(text.encode()))
-    return found.getvalue()
+    return buffer.getvalue()

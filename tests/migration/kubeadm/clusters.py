@@ -1,4 +1,4 @@
-"""Small kubeadm clusters for tests, easy to change in one thing."""
+"""Build minimal kubeadm configurations for tests."""
 
 import copy
 import json
@@ -19,28 +19,28 @@ BASE: dict[str, Any] = {
 
 
 def configuration(**changes: Any) -> str:
-    """A ClusterConfiguration; a change is a path with `__` between its keys, None takes something out."""
-    found = copy.deepcopy(BASE)
+    """Return a ClusterConfiguration. Each keyword is a path joined with `__`, and None removes the key."""
+    config = copy.deepcopy(BASE)
     for path, value in changes.items():
-        *above, last = path.split("__")
-        at = found
-        for key in above:
-            at = at.setdefault(key, {})
-        at[last] = value
+        *parents, last = path.split("__")
+        parent = config
+        for key in parents:
+            parent = parent.setdefault(key, {})
+        parent[last] = value
         if value is None:
-            del at[last]
-    return json.dumps(found)
+            del parent[last]
+    return json.dumps(config)
 
 
-def arguments(**given: object) -> list[dict[str, object]]:
-    """Arguments as v1beta4 has them; `_` stands for a hyphen, and a list for one that is there several times."""
-    pairs = [(name, each) for name, value in given.items() for each in (value if isinstance(value, list) else [value])]
+def arguments(**flags: object) -> list[dict[str, object]]:
+    """Return extraArgs in the v1beta4 format. `_` stands for a hyphen, and a list repeats the flag."""
+    pairs = [(name, item) for name, value in flags.items() for item in (value if isinstance(value, list) else [value])]
     return [{"name": name.replace("_", "-"), "value": value} for name, value in pairs]
 
 
 def transcribed(text: str, *more: str, waive: Mapping[str, str] | None = None, talos: str = "v1.13.9") -> Transcription:
-    """What becomes of a ClusterConfiguration and of more documents: files called 1.yaml and so on."""
+    """Convert a ClusterConfiguration and further documents, which are named 1.yaml, 2.yaml and so on."""
     version = read_version(talos)
     assert isinstance(version, Version)
-    texts = {"kubeadm.yaml": text, **{f"{number}.yaml": each for number, each in enumerate(more, 1)}}
+    texts = {"kubeadm.yaml": text, **{f"{number}.yaml": item for number, item in enumerate(more, 1)}}
     return transcribe(read_texts(texts), "corp", version, None, waive or {})

@@ -1,4 +1,4 @@
-"""What becomes of a realistic cluster: `corp/` is what kubeadm v1.35.4 has written, and somebody has edited."""
+"""Golden output for a realistic cluster. `corp/` was written by kubeadm v1.35.4 and then manually edited."""
 
 import json
 from datetime import UTC, datetime
@@ -21,26 +21,26 @@ FOLDER = Path(__file__).parents[2] / "golden" / "kubeadm"
 
 
 def made() -> dict[Path, str]:
-    """The files of the stack, and what the commands say."""
+    """Return the generated stack files and the output of both commands, by golden file path."""
     objects, talos = from_files([str(CORP)]), Version(1, 13, 9)
-    found = transcribe(objects, "corp", talos, "bare-metal", {})
+    conversion = transcribe(objects, "corp", talos, "bare-metal", {})
     report = preflight(objects, Plan(talos, datetime(2026, 12, 1, tzinfo=UTC)), {"local-volume@scratch": "a cache"})
-    said = {"said.txt": lines(found), "preflight.txt": command.lines(report)}
-    texts = {name: "\n".join(each).replace(f"{CORP}/", "") + "\n" for name, each in said.items()}
-    return {FOLDER / name: text for name, text in {**found.files, **texts}.items()}
+    outputs = {"transcribe.txt": lines(conversion), "preflight.txt": command.lines(report)}
+    texts = {name: "\n".join(output).replace(f"{CORP}/", "") + "\n" for name, output in outputs.items()}
+    return {FOLDER / name: text for name, text in {**conversion.files, **texts}.items()}
 
 
 def objects(path: Path) -> list[Any]:
-    """The objects in a file of the cluster, those in lists too."""
-    found = load(path.read_text())
-    return [each for value in found for each in (value["items"] if value["kind"] == "List" else [value])]
+    """Return the objects in a file, including the items of lists."""
+    documents = load(path.read_text())
+    return [item for value in documents for item in (value["items"] if value["kind"] == "List" else [value])]
 
 
 def living(namespace: dict[str, Any] | None = None) -> Client:
-    """The API of that cluster; ``namespace`` is kube-system, which alone can be changed."""
-    found = [each for path in sorted(CORP.rglob("*.yaml")) for each in objects(path)]
+    """Return a client for a mock API of the cluster. Only ``namespace``, which is kube-system, can be patched."""
+    documents = [item for path in sorted(CORP.rglob("*.yaml")) for item in objects(path)]
 
-    def answer(request: httpx.Request) -> httpx.Response:
+    def respond(request: httpx.Request) -> httpx.Response:
         *_, plural, name = ["", *request.url.path.split("/")]
         if namespace is not None and (plural, name) == ("namespaces", "kube-system"):
             if request.method == "PATCH":
@@ -48,12 +48,16 @@ def living(namespace: dict[str, Any] | None = None) -> Client:
             return httpx.Response(200, json=namespace)
         assert request.method == "GET"
         if plural == "configmaps":
-            named = [each for each in found if each["kind"] == "ConfigMap" and each["metadata"]["name"] == name]
-            return httpx.Response(200, json=named[0]) if named else httpx.Response(404, json={"message": "not found"})
-        kind = next((each["kind"] for each in found if f"{each['kind'].lower()}s" == name), "Other")
-        items = [{key: value for key, value in each.items() if key != "kind"} for each in found if each["kind"] == kind]
+            matches = [item for item in documents if item["kind"] == "ConfigMap" and item["metadata"]["name"] == name]
+            return (
+                httpx.Response(200, json=matches[0]) if matches else httpx.Response(404, json={"message": "not found"})
+            )
+        kind = next((item["kind"] for item in documents if f"{item['kind'].lower()}s" == name), "Other")
+        items = [
+            {key: value for key, value in item.items() if key != "kind"} for item in documents if item["kind"] == kind
+        ]
         return httpx.Response(200, json={"kind": f"{kind}List", "items": items})
 
     client = Client("https://127.0.0.1:6443", httpx.create_ssl_context())
-    client._http = httpx.AsyncClient(transport=httpx.MockTransport(answer), base_url="https://127.0.0.1:6443")
+    client._http = httpx.AsyncClient(transport=httpx.MockTransport(respond), base_url="https://127.0.0.1:6443")
     return client

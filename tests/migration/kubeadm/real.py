@@ -1,4 +1,4 @@
-"""The real kubeadm, in the releases that are pinned here and in the lab, and the PKI that it makes."""
+"""Run real kubeadm releases, pinned here and in the simulator, to generate a PKI."""
 
 import os
 import re
@@ -14,7 +14,7 @@ from talos_stacks.versions import Contract
 
 _LAB = Path(kubernetes.__file__).parent
 SHARED = _LAB / "v1.34"
-"""The pins of the release that the other tests run too."""
+"""The pins of the release that other tests also use."""
 OTHERS = sorted(
     {*(Path(__file__).parent / "releases").iterdir(), *_LAB.glob("v*")} - {SHARED}, key=lambda pins: pins.name
 )
@@ -32,33 +32,33 @@ encryptionAlgorithm: {algorithm}
 
 
 def program(pins: Path) -> Path:
-    """Return a released kubeadm of the minor version that a folder pins, or else build the pinned one."""
+    """Return a released kubeadm of the pinned minor version if one is installed, or else build it."""
     if release := kubernetes.find_release(Contract(*map(int, pins.name[1:].split("."))), ["kubeadm"]):
         return release / "kubeadm"
-    found = re.search(r"k8s\.io/kubernetes v(\S+)", (pins / "go.mod").read_text())
-    assert found
-    tool = cache() / f"kubernetes-{found[1]}" / "kubeadm"
+    match = re.search(r"k8s\.io/kubernetes v(\S+)", (pins / "go.mod").read_text())
+    assert match
+    tool = cache() / f"kubernetes-{match[1]}" / "kubeadm"
     if not tool.exists():
-        linker = f"-s -w -X k8s.io/component-base/version.gitVersion=v{found[1]}"
+        linker = f"-s -w -X k8s.io/component-base/version.gitVersion=v{match[1]}"
         build(Plan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), lambda line: print(line))  # noqa: T201
     return tool
 
 
 def kubeadm(pins: Path, *arguments: str) -> str:
-    """Run a release of kubeadm; skips the test where there is no Go to build it, except in CI."""
+    """Run kubeadm. Outside CI, skip the test if Go is not available to build it."""
     try:
         tool = program(pins)
     except ToolError as error:
         if os.environ.get("CI"):
             raise
-        pytest.skip(f"kubeadm cannot be had: {error}")
-    ended = subprocess.run([tool, *arguments], capture_output=True, text=True, timeout=120, check=False)
-    assert ended.returncode == 0, ended.stderr
-    return ended.stdout
+        pytest.skip(f"kubeadm is not available: {error}")
+    result = subprocess.run([tool, *arguments], capture_output=True, text=True, timeout=120, check=False)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
 def certificates(pins: Path, folder: Path, algorithm: str = "RSA-2048") -> Path:
-    """Have a release of kubeadm make the PKI of a control plane, and return its folder."""
+    """Generate a control plane's PKI with kubeadm, and return its directory."""
     target, configuration = folder / "pki", folder / "kubeadm-certificates.yaml"
     version = kubeadm(pins, "version", "-o", "short").strip()
     configuration.write_text(CONFIGURATION.format(version=version, target=target, algorithm=algorithm))

@@ -16,7 +16,7 @@ NODES = "patches/all/71-corp-kubeadm.yaml.j2"
 
 
 def patch(files: Any, name: str) -> Any:
-    """A patch without its guard, read."""
+    """Parse a patch after checking and removing its cluster name condition."""
     lines = files[name].splitlines()
     assert (lines[0], lines[-1]) == ('{% if cluster.name == "corp" %}', "{% endif %}")
     return load("\n".join(lines[1:-1]))[0]
@@ -33,79 +33,80 @@ def at(value: Any, path: str) -> Any:
     [
         (
             {"controlPlaneEndpoint": None},
-            "controlPlaneEndpoint: is missing: clients know a single control plane, which is to go; put a load balancer"
-            " or a name in front, set it here, and renew the certificates and kubeconfigs with it",
+            "controlPlaneEndpoint: is missing, so clients use a single control plane node that will be removed; set it"
+            " to a load balancer or DNS name, then renew the certificates and kubeconfigs",
         ),
         (
             {"networking__podSubnet": ""},
-            "networking.podSubnet: is missing: the CNI alone knows the pods' network, and Talos gives each Node a part"
-            " of it; set it to what the CNI uses, in ClusterConfiguration and in the manifests of the controller"
-            " manager",
+            "networking.podSubnet: is missing, but Talos needs it to allocate a pod CIDR to each Node; set it to the"
+            " CNI's pod network in the ClusterConfiguration and the controller manager's manifests",
         ),
         (
             {"etcd__external": {"endpoints": ["https://10.0.0.5:2379"]}},
-            "etcd.external: https://10.0.0.5:2379 is an etcd that does not run on the control planes, and Talos can"
-            " join no other; move it onto the control planes first, or restore a snapshot of it in a new cluster",
+            "etcd.external: https://10.0.0.5:2379 is an external etcd, but Talos can join only a stacked etcd; move"
+            " etcd onto the control plane nodes first, or restore a snapshot of it in a new cluster",
         ),
         (
             {"kubernetesVersion": "stable-1.33"},
-            "kubernetesVersion: stable-1.33 is no version; give the manifest of the API server too, whose image has the"
-            " version",
+            "kubernetesVersion: stable-1.33 is not a version; also pass the API server's manifest, whose image tag has"
+            " the version",
         ),
         (
             {"kubernetesVersion": "v1.29.3"},
-            "kubernetesVersion: v1.29.3 does not run on Talos v1.13.9, which has v1.31 to v1.36; upgrade with kubeadm"
-            " first, or name another Talos with --talos",
+            "kubernetesVersion: v1.29.3 is not supported by Talos v1.13.9, which runs v1.31 to v1.36; upgrade with"
+            " kubeadm first, or choose another version with --talos",
         ),
         (
             {"apiServer__extraArgs": arguments(tls_cert_file="/etc/kubernetes/own.crt")},
-            "apiServer.extraArgs.tls-cert-file: /etc/kubernetes/own.crt is --tls-cert-file, which Talos sets itself:"
-            " with another one kube-apiserver does not start; take it out of the cluster first, or waive it to take"
-            " Talos's [apiServer.tls-cert-file]",
+            "apiServer.extraArgs.tls-cert-file: /etc/kubernetes/own.crt overrides --tls-cert-file, which Talos sets"
+            " itself, so kube-apiserver would not start; remove the flag from the cluster first, or waive this to use"
+            " Talos's value [apiServer.tls-cert-file]",
         ),
         (
             {"apiServer__extraArgs": arguments(oidc_ca_file="/etc/kubernetes/sso.crt")},
-            "apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a path of the machine, which Talos has not;"
-            " bring the file with machine.files below /var, and mount it, in a patch of your own; then waive this"
+            "apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a host path that does not exist on Talos;"
+            " add and mount the file in your own patch (machine.files, under /var), then waive this"
             " [apiServer.oidc-ca-file]",
         ),
         (
             {"apiServer__extraArgs": arguments(encryption_provider_config="/etc/kubernetes/encryption.yaml")},
-            "apiServer.extraArgs.encryption-provider-config: /etc/kubernetes/encryption.yaml is a file with a"
-            " EncryptionConfiguration, which is not there; give that file too",
+            "apiServer.extraArgs.encryption-provider-config: /etc/kubernetes/encryption.yaml refers to a file of kind"
+            " EncryptionConfiguration, which was not provided; pass that file too",
         ),
         (
             {"scheduler__extraVolumes": [{"name": "policy", "hostPath": "/etc/policy", "mountPath": "/etc/policy"}]},
-            "scheduler.extraVolumes[0]: /etc/policy is mounted as policy, and Talos has no such path; bring the file"
-            " with machine.files below /var, and mount it, in a patch of your own; then waive this"
+            "scheduler.extraVolumes[0]: /etc/policy is mounted as policy but does not exist on Talos; add and mount"
+            " the file in your own patch (machine.files, under /var), then waive this"
             " [scheduler.extraVolumes.policy]",
         ),
         (
             {"apiServer__extraEnvs": [{"name": "HOST", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}]},
-            "apiServer.extraEnvs[0]: HOST comes from elsewhere (valueFrom); give it a value, or waive it to leave it"
-            " out [apiServer.extraEnvs.HOST]",
+            "apiServer.extraEnvs[0]: HOST uses valueFrom, which Talos does not support; set a literal value, or waive"
+            " this to drop the variable [apiServer.extraEnvs.HOST]",
         ),
         (
             {"apiServer__extraEnvs": [{"name": "HTTPS_PROXY", "value": "http://me:hunter2@proxy.example.net:3128"}]},
-            "apiServer.extraEnvs[0]: HTTPS_PROXY holds what looks like a secret, which no file may have; ask for it"
-            ' with {{ secret("...") | flow }} in a patch of your own, and waive this [apiServer.extraEnvs.HTTPS_PROXY]',
+            "apiServer.extraEnvs[0]: HTTPS_PROXY appears to contain a secret, which must not be written to a file; set"
+            ' it with {{ secret("...") | flow }} in your own patch, then waive this [apiServer.extraEnvs.HTTPS_PROXY]',
         ),
         (
             {"controllerManager__extraArgs": arguments(cloud_provider="openstack")},
-            "controllerManager.extraArgs.cloud-provider: openstack is a cloud provider inside Kubernetes, which has"
-            " none any more; move to the external one of your cloud first",
+            "controllerManager.extraArgs.cloud-provider: openstack is an in-tree cloud provider, which Kubernetes no"
+            " longer supports; migrate to the external cloud provider first",
         ),
     ],
 )
-def test_what_cannot_be_carried_is_refused_with_place_value_and_cure(changes: dict[str, Any], refused: str) -> None:
-    found = transcribed(configuration(**changes))
-    assert list(map(str, found.refused)) == [f"kubeadm.yaml: {refused}"]
-    assert found.files == {}
+def test_unsupported_setting_is_reported_with_location_and_hint(changes: dict[str, Any], refused: str) -> None:
+    result = transcribed(configuration(**changes))
+    assert list(map(str, result.refused)) == [f"kubeadm.yaml: {refused}"]
+    assert result.files == {}
 
 
-def test_everything_that_cannot_be_carried_is_refused_at_once() -> None:
-    found = transcribed(configuration(controlPlaneEndpoint=None, networking__podSubnet=None, etcd__external={"a": "b"}))
-    assert [str(each.place) for each in found.refused] == [
+def test_all_unsupported_settings_are_reported_at_once() -> None:
+    result = transcribed(
+        configuration(controlPlaneEndpoint=None, networking__podSubnet=None, etcd__external={"a": "b"})
+    )
+    assert [str(item.place) for item in result.refused] == [
         "kubeadm.yaml: controlPlaneEndpoint",
         "kubeadm.yaml: networking.podSubnet",
         "kubeadm.yaml: etcd.external",
@@ -115,14 +116,14 @@ def test_everything_that_cannot_be_carried_is_refused_at_once() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (configuration(apiVersion="kubeadm.k8s.io/v1beta2"), "apiVersion: kubeadm.k8s.io/v1beta2 is none of"),
-        (configuration(apiServer__certSans=["a"]), "certSans is no field of kubeadm's (is it certSANs?)"),
+        (configuration(apiVersion="kubeadm.k8s.io/v1beta2"), "apiVersion: kubeadm.k8s.io/v1beta2 is not supported"),
+        (configuration(apiServer__certSans=["a"]), 'certSans is not a kubeadm field (did you mean "certSANs"?)'),
         (configuration(networking="10.0.0.0/8"), "networking: 10.0.0.0/8 is not a map"),
-        ("kind: Pod", "one ClusterConfiguration is needed; there is: none"),
-        ("a: [\n", "kubeadm.yaml:2: is not YAML; give the file as it is on the machine"),
+        ("kind: Pod", "exactly one ClusterConfiguration is needed, found: none"),
+        ("a: [\n", "kubeadm.yaml:2: is not valid YAML; pass an unmodified copy of the file"),
     ],
 )
-def test_what_is_no_cluster_configuration_is_refused(text: str, message: str) -> None:
+def test_invalid_cluster_configuration_is_rejected(text: str, message: str) -> None:
     with pytest.raises(FindingsError) as caught:
         transcribed(text)
     assert message in str(caught.value)
@@ -180,7 +181,7 @@ def test_what_is_no_cluster_configuration_is_refused(text: str, message: str) ->
         ),
     ],
 )
-def test_a_setting_has_its_place_in_a_patch(changes: dict[str, Any], file: str, path: str, value: Any) -> None:
+def test_setting_is_written_to_patch(changes: dict[str, Any], file: str, path: str, value: Any) -> None:
     assert at(patch(transcribed(configuration(**changes)).files, file), path) == value
 
 
@@ -205,57 +206,57 @@ def test_a_setting_has_its_place_in_a_patch(changes: dict[str, Any], file: str, 
         ),
     ],
 )
-def test_a_setting_has_its_place_in_the_stack_file(changes: dict[str, Any], path: str, value: Any) -> None:
+def test_setting_is_written_to_stack_file(changes: dict[str, Any], path: str, value: Any) -> None:
     (stack,) = load(transcribed(configuration(**changes)).files["Pulumi.corp.yaml"])
     assert at(stack["config"]["talos-stacks:cluster"], path) == value
 
 
-def test_several_issuers_are_a_list_where_talos_takes_one() -> None:
+def test_multiple_issuers_need_talos_with_list_arguments() -> None:
     text = configuration(apiServer__extraArgs=arguments(service_account_issuer=["https://new", "https://old"]))
-    given = patch(transcribed(text).files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
+    extra_args = patch(transcribed(text).files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
     issuers = ["https://new", "https://old"]
-    assert given == {"service-account-issuer": issuers, "api-audiences": ",".join(issuers)}
+    assert extra_args == {"service-account-issuer": issuers, "api-audiences": ",".join(issuers)}
     assert list(map(str, transcribed(text, talos="v1.13.5").refused)) == [
-        'kubeadm.yaml: apiServer.extraArgs.service-account-issuer: "https://new, https://old" are all'
-        " --service-account-issuer, of which this Talos takes one; name Talos v1.13.6 or newer with --talos, or waive"
-        " it to keep the first alone [apiServer.service-account-issuer]"
+        'kubeadm.yaml: apiServer.extraArgs.service-account-issuer: "https://new, https://old" are multiple values for'
+        " --service-account-issuer, but this Talos version accepts only one; choose Talos v1.13.6 or newer with"
+        " --talos, or waive this to keep only the first value [apiServer.service-account-issuer]"
     ]
-    found = transcribed(text, waive={"apiServer.service-account-issuer": "moved a year ago"}, talos="v1.13.5")
-    given = patch(found.files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
-    assert given == {"service-account-issuer": "https://new", "api-audiences": "https://new,https://old"}
+    result = transcribed(text, waive={"apiServer.service-account-issuer": "moved a year ago"}, talos="v1.13.5")
+    extra_args = patch(result.files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
+    assert extra_args == {"service-account-issuer": "https://new", "api-audiences": "https://new,https://old"}
 
 
-def test_both_versions_of_a_cluster_configuration_mean_the_same() -> None:
-    given = {"audit-log-maxage": "7", "profiling": "false"}
-    older = configuration(apiVersion="kubeadm.k8s.io/v1beta3", apiServer__extraArgs=given)
-    newer = configuration(apiServer__extraArgs=[{"name": name, "value": value} for name, value in given.items()])
+def test_v1beta3_and_v1beta4_convert_identically() -> None:
+    extra_args = {"audit-log-maxage": "7", "profiling": "false"}
+    older = configuration(apiVersion="kubeadm.k8s.io/v1beta3", apiServer__extraArgs=extra_args)
+    newer = configuration(apiServer__extraArgs=[{"name": name, "value": value} for name, value in extra_args.items()])
     assert transcribed(older).files == transcribed(newer).files
 
 
-def test_what_is_refused_can_be_waived_by_its_name_with_a_reason() -> None:
+def test_unsupported_setting_can_be_waived_by_name() -> None:
     text = configuration(apiServer__extraArgs=arguments(oidc_ca_file="/etc/kubernetes/sso.crt"))
-    found = transcribed(text, waive={"apiServer.oidc-ca-file": "a public CA signs it now"})
-    assert not found.refused
-    assert [str(each) for each in found.waived] == [
-        "kubeadm.yaml: apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a path of the machine, which"
-        " Talos has not; waived [apiServer.oidc-ca-file]: a public CA signs it now"
+    result = transcribed(text, waive={"apiServer.oidc-ca-file": "a public CA signs it now"})
+    assert not result.refused
+    assert [str(item) for item in result.waived] == [
+        "kubeadm.yaml: apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a host path that does not exist on"
+        " Talos; waived [apiServer.oidc-ca-file]: a public CA signs it now"
     ]
-    assert "a public CA signs it now" in found.files["Pulumi.corp.yaml"]
+    assert "a public CA signs it now" in result.files["Pulumi.corp.yaml"]
 
 
-def test_a_waiver_that_waives_nothing_is_refused() -> None:
+def test_unused_waiver_is_rejected() -> None:
     text = configuration(apiServer__extraArgs=arguments(oidc_ca_file="/etc/kubernetes/sso.crt"))
-    found = transcribed(text, waive={"apiServer.oidc-ca": "a public CA signs it now"})
-    assert str(found.refused[-1]) == (
-        "--waive: apiServer.oidc-ca waives nothing; leave it out (is it apiServer.oidc-ca-file?)"
+    result = transcribed(text, waive={"apiServer.oidc-ca": "a public CA signs it now"})
+    assert str(result.refused[-1]) == (
+        '--waive: apiServer.oidc-ca matches no finding; remove it (did you mean "apiServer.oidc-ca-file"?)'
     )
 
 
-@pytest.mark.parametrize(("talos", "word"), [("v1.13.9", "none"), ("v1.14.1", "reads")])
-def test_secrets_are_written_as_they_are_while_kubeadm_reads_them(talos: str, word: str) -> None:
+@pytest.mark.parametrize(("talos", "mode"), [("v1.13.9", "none"), ("v1.14.1", "reads")])
+def test_secrets_stay_unencrypted_during_migration(talos: str, mode: str) -> None:
     file = transcribed(configuration(), talos=talos).files["Pulumi.corp.yaml"]
     cluster = load(file)[0]["config"]["talos-stacks:cluster"]
-    assert cluster["apiServer"]["encryption"] == word and "waivers" not in cluster
+    assert cluster["apiServer"]["encryption"] == mode and "waivers" not in cluster
 
 
 ENCRYPTION = """kind: EncryptionConfiguration
@@ -273,25 +274,23 @@ resources:
         ("aescbc", "key1", '  aescbcEncryptionSecret: {{ secret("kubeadmAescbcEncryptionSecret") | flow }}'),
     ],
 )
-def test_a_key_for_encryption_at_rest_comes_from_a_secret_of_the_stack(provider: str, key: str, cluster: str) -> None:
+def test_encryption_key_comes_from_stack_secret(provider: str, key: str, cluster: str) -> None:
     text = configuration(apiServer__extraArgs=arguments(encryption_provider_config="/etc/kubernetes/encryption.yaml"))
-    found = transcribed(text, ENCRYPTION.format(what="secrets", provider=provider, key=key))
-    assert not found.refused
-    assert cluster in found.files[CONTROL_PLANES].splitlines()
-    assert "c2VjcmV0" not in str(found)
+    result = transcribed(text, ENCRYPTION.format(what="secrets", provider=provider, key=key))
+    assert not result.refused
+    assert cluster in result.files[CONTROL_PLANES].splitlines()
+    assert "c2VjcmV0" not in str(result)
 
 
 @pytest.mark.parametrize(
     ("what", "provider", "key", "message"),
     [
-        ("secrets", "aescbc", "key7", "encrypts by aescbc with key7"),
-        ("secrets", "aesgcm", "key1", "encrypts by aesgcm with key1"),
-        ("'*.*'", "secretbox", "key2", "encrypts more than Secrets"),
+        ("secrets", "aescbc", "key7", "encrypts with aescbc and key7"),
+        ("secrets", "aesgcm", "key1", "encrypts with aesgcm and key1"),
+        ("'*.*'", "secretbox", "key2", "encrypts resources other than Secrets"),
     ],
 )
-def test_secrets_that_talos_could_not_read_are_refused_and_no_waiver_helps(
-    what: str, provider: str, key: str, message: str
-) -> None:
+def test_unsupported_encryption_cannot_be_waived(what: str, provider: str, key: str, message: str) -> None:
     text = configuration(apiServer__extraArgs=arguments(encryption_provider_config="/etc/kubernetes/encryption.yaml"))
     (refused,) = transcribed(text, ENCRYPTION.format(what=what, provider=provider, key=key)).refused
     assert f"{message}, which Talos cannot read" in refused.message
@@ -310,37 +309,37 @@ spec:
 """
 
 
-def test_what_was_edited_by_hand_in_a_manifest_is_carried_and_said() -> None:
+def test_manual_manifest_edits_are_converted_and_reported() -> None:
     text = configuration(apiServer__extraArgs=arguments(audit_log_maxage="7", profiling="false"))
-    found = transcribed(text, MANIFEST.format(version="v1.33.5", more="--max-requests-inflight=800"))
-    given = patch(found.files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
-    assert given["max-requests-inflight"] == "800" and "profiling" not in given
+    result = transcribed(text, MANIFEST.format(version="v1.33.5", more="--max-requests-inflight=800"))
+    extra_args = patch(result.files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
+    assert extra_args["max-requests-inflight"] == "800" and "profiling" not in extra_args
     assert (
-        "1.yaml: --max-requests-inflight = 800: cluster.apiServer.extraArgs.max-requests-inflight, edited by hand in"
+        "1.yaml: --max-requests-inflight = 800: cluster.apiServer.extraArgs.max-requests-inflight, manually edited in"
         " the manifest"
-    ) in map(str, found.carried)
+    ) in map(str, result.carried)
     assert (
-        "kubeadm.yaml: apiServer.extraArgs.profiling = false: was taken out of the manifest of kube-apiserver by"
-        " hand, and stays out"
-    ) in map(str, found.changed)
+        "kubeadm.yaml: apiServer.extraArgs.profiling = false: was manually removed from the manifest of"
+        " kube-apiserver and stays unset"
+    ) in map(str, result.changed)
 
 
-def test_control_planes_that_differ_are_refused() -> None:
+def test_control_planes_with_different_flags_are_rejected() -> None:
     manifests = [MANIFEST.format(version="v1.33.5", more=f"--max-requests-inflight={number}") for number in (800, 400)]
     (refused,) = transcribed(configuration(apiServer__extraArgs=arguments(audit_log_maxage="7")), *manifests).refused
     assert str(refused) == (
-        "2.yaml: --max-requests-inflight: 400 is --max-requests-inflight here, and 800 in 1.yaml; make the control"
-        " planes equal, or waive it to take the latter [apiServer.max-requests-inflight.differs]"
+        "2.yaml: --max-requests-inflight: 400 is the value of --max-requests-inflight here, but 1.yaml has 800; use"
+        " the same value on all control plane nodes, or waive this to use the latter"
+        " [apiServer.max-requests-inflight.differs]"
     )
 
 
-def test_api_servers_of_two_versions_are_refused() -> None:
+def test_mixed_api_server_versions_are_rejected() -> None:
     manifests = [MANIFEST.format(version=version, more="--a=b") for version in ("v1.33.5", "v1.34.1")]
     refused = transcribed(configuration(), *manifests).refused
     assert str(refused[0]) == (
-        '1.yaml: image: "v1.33.5, v1.34.1" are the versions of the API servers; finish the upgrade with `kubeadm'
-        " upgrade`"
-        " first"
+        '1.yaml: image: "v1.33.5, v1.34.1" are different API server versions; finish the upgrade with'
+        " `kubeadm upgrade` first"
     )
 
 
@@ -352,9 +351,9 @@ def test_api_servers_of_two_versions_are_refused() -> None:
         ("serializeImagePulls: false", {"extraConfig": {"serializeImagePulls": False}}),
     ],
 )
-def test_what_kubelets_are_told_is_carried(field: str, patched: dict[str, Any]) -> None:
-    found = transcribed(configuration(), f"kind: KubeletConfiguration\ncgroupDriver: systemd\n{field}\n")
-    assert patch(found.files, NODES) == {"machine": {"kubelet": patched}}
+def test_custom_kubelet_setting_is_converted(field: str, patched: dict[str, Any]) -> None:
+    result = transcribed(configuration(), f"kind: KubeletConfiguration\ncgroupDriver: systemd\n{field}\n")
+    assert patch(result.files, NODES) == {"machine": {"kubelet": patched}}
 
 
 PROXY = """kind: KubeProxyConfiguration
@@ -371,37 +370,38 @@ nodePortAddresses: [10.0.0.0/24]
 """
 
 
-def places(lines: Iterable[Line | Finding]) -> set[str]:
-    """Where everything is, without its file."""
-    return {str(each.place).partition(": ")[2] for each in lines}
+def locations(lines: Iterable[Line | Finding]) -> set[str]:
+    """Return the locations without their file names."""
+    return {str(item.place).partition(": ")[2] for item in lines}
 
 
 @pytest.mark.parametrize(
-    ("name", "pools", "ports", "says"),
+    ("name", "pools", "ports", "description"),
     [
         (
             "calico-node",
             [{"ipipMode": "Always", "vxlanMode": "Never"}],
             {"tcp": [179, 5473], "ipip": True},
-            "by its pools",
+            "derived from its IPPools",
         ),
-        ("calico-node", [{"vxlanMode": "CrossSubnet"}, {}], {"tcp": [179, 5473], "udp": [4789]}, "by its pools"),
-        ("calico-node", [], None, "write network.cniPorts yourself"),
-        ("kube-flannel-ds", [], {"udp": [8472]}, "network.cniPorts of the stack file"),
-        ("cilium", [], None, "where the stack file has no network.cniPorts"),
+        ("calico-node", [{"vxlanMode": "CrossSubnet"}, {}], {"tcp": [179, 5473], "udp": [4789]}, "from its IPPools"),
+        ("calico-node", [], None, "set network.cniPorts yourself"),
+        ("kube-flannel-ds", [], {"udp": [8472]}, "network.cniPorts in the stack file"),
+        ("cilium", [], None, "open by default, without network.cniPorts"),
     ],
 )
-def test_what_the_cni_sends_is_let_in(name: str, pools: list[Any], ports: Any, says: str) -> None:
+def test_ports_of_detected_cni_are_opened(name: str, pools: list[Any], ports: Any, description: str) -> None:
     agent = json.dumps({"kind": "DaemonSet", "metadata": {"name": name}})
-    found = transcribed(configuration(), agent, *(json.dumps({"kind": "IPPool", "spec": spec}) for spec in pools))
-    (stack,) = load(found.files["Pulumi.corp.yaml"])
+    result = transcribed(configuration(), agent, *(json.dumps({"kind": "IPPool", "spec": spec}) for spec in pools))
+    (stack,) = load(result.files["Pulumi.corp.yaml"])
     assert stack["config"]["talos-stacks:cluster"]["network"].get("cniPorts") == ports
-    assert [says in line.says for line in (*found.carried, *found.changed) if line.place.file == "1.yaml"] == [True]
+    lines = [line for line in (*result.carried, *result.changed) if line.place.file == "1.yaml"]
+    assert [description in line.says for line in lines] == [True]
 
 
-def test_every_setting_of_kube_proxy_is_carried_or_said_to_end() -> None:
-    found = transcribed(configuration(), PROXY)
-    assert patch(found.files, CONTROL_PLANES)["cluster"]["proxy"] == {
+def test_every_kube_proxy_setting_is_converted_or_reported() -> None:
+    result = transcribed(configuration(), PROXY)
+    assert patch(result.files, CONTROL_PLANES)["cluster"]["proxy"] == {
         "mode": "ipvs",
         "extraArgs": {
             "conntrack-min": "0",
@@ -412,13 +412,12 @@ def test_every_setting_of_kube_proxy_is_carried_or_said_to_end() -> None:
             "nodeport-addresses": "10.0.0.0/24",
         },
     }
-    assert "clusterCIDR" in places(found.carried)
-    assert ("1.yaml: nftables.syncPeriod = 10s: ends when Talos runs kube-proxy, which has no argument for it") in map(
-        str, found.changed
-    )
+    assert "clusterCIDR" in locations(result.carried)
+    dropped = "1.yaml: nftables.syncPeriod = 10s: dropped once Talos manages kube-proxy, because it has no flag"
+    assert dropped in map(str, result.changed)
 
 
-def test_kube_proxy_keeps_pods_of_its_own_network() -> None:
+def test_kube_proxy_keeps_custom_cluster_cidr() -> None:
     files = transcribed(configuration(), PROXY.replace("10.203.0.0/16", "10.0.0.0/8")).files
     assert at(patch(files, CONTROL_PLANES), "cluster/proxy/extraArgs/cluster-cidr") == "10.0.0.0/8"
 
@@ -431,10 +430,10 @@ def test_kube_proxy_keeps_pods_of_its_own_network() -> None:
         *("volumePluginDir: /opt/plugins", "tlsCertFile: /etc/own.crt", "authorization: { mode: Webhook }"),
     ],
 )
-def test_every_setting_of_kubelets_is_in_one_of_the_lists(field: str) -> None:
-    found = transcribed(configuration(), f"kind: KubeletConfiguration\n{field}\n")
-    lists = (places(found.carried), places(found.changed), places(found.refused))
-    assert sum(field.partition(":")[0] in each for each in lists) == 1
+def test_every_kubelet_setting_is_reported_once(field: str) -> None:
+    result = transcribed(configuration(), f"kind: KubeletConfiguration\n{field}\n")
+    lists = (locations(result.carried), locations(result.changed), locations(result.refused))
+    assert sum(field.partition(":")[0] in item for item in lists) == 1
 
 
 @pytest.mark.parametrize(
@@ -449,21 +448,20 @@ def test_every_setting_of_kubelets_is_in_one_of_the_lists(field: str) -> None:
         *((f"etcd.local.{name}", "/srv/etcd") for name in ("dataDir", "imageRepository", "imageTag")),
     ],
 )
-def test_every_setting_of_the_cluster_is_in_one_of_the_lists(path: str, value: Any) -> None:
-    found = transcribed(configuration(**{path.replace(".", "__"): value}))
-    assert path in places([*found.carried, *found.changed])
+def test_every_cluster_setting_is_reported(path: str, value: Any) -> None:
+    result = transcribed(configuration(**{path.replace(".", "__"): value}))
+    assert path in locations([*result.carried, *result.changed])
 
 
-def test_a_kubelet_that_lets_anybody_in_is_refused() -> None:
-    found = transcribed(configuration(), "kind: KubeletConfiguration\nauthorization: { mode: AlwaysAllow }\n")
-    assert list(map(str, found.refused)) == [
-        '1.yaml: authorization: is not what Talos sets itself, {"mode": "Webhook"}; see that nobody needs it, and'
-        " waive it"
-        " [kubelet.authorization]"
+def test_kubelet_without_authorization_is_rejected() -> None:
+    result = transcribed(configuration(), "kind: KubeletConfiguration\nauthorization: { mode: AlwaysAllow }\n")
+    assert list(map(str, result.refused)) == [
+        '1.yaml: authorization: differs from the value that Talos enforces, {"mode": "Webhook"}; check that nothing'
+        " depends on it, then waive this [kubelet.authorization]"
     ]
 
 
-def test_a_policy_for_pods_of_the_clusters_own_is_not_mixed_with_that_of_talos() -> None:
+def test_custom_pod_security_policy_replaces_talos_default() -> None:
     policy = "kind: AdmissionConfiguration\nplugins: [{ name: PodSecurity, configuration: { kind: Own } }]\n"
     path = "/etc/kubernetes/admission/plugins.yaml"
     volume = {"name": "admission", "hostPath": "/etc/kubernetes/admission", "mountPath": "/etc/kubernetes/admission"}
@@ -473,16 +471,16 @@ def test_a_policy_for_pods_of_the_clusters_own_is_not_mixed_with_that_of_talos()
     files = transcribed(text, policy).files
     deleted = {"cluster": {"apiServer": {"admissionControl": [{"name": "PodSecurity", "$patch": "delete"}]}}}
     assert patch(files, "patches/controlplane/70-corp-admission.yaml.j2") == deleted
-    own = patch(files, CONTROL_PLANES)["cluster"]["apiServer"]["admissionControl"]
-    assert own == [{"name": "PodSecurity", "configuration": {"kind": "Own"}}]
+    plugins = patch(files, CONTROL_PLANES)["cluster"]["apiServer"]["admissionControl"]
+    assert plugins == [{"name": "PodSecurity", "configuration": {"kind": "Own"}}]
     assert OVERLAP not in files
 
 
-def test_what_else_runs_as_a_static_pod_is_said_to_go() -> None:
+def test_other_static_pods_are_reported_as_removed() -> None:
     pod = "kind: Pod\nmetadata: { name: kube-vip }\nspec: { containers: [{ name: kube-vip }] }\n"
     assert (
-        "1.yaml: metadata.name = kube-vip: goes with its machine; one that has the endpoint's address must last until"
-        " network.vip has it"
+        "1.yaml: metadata.name = kube-vip: is removed with its machine; if it holds the endpoint's address, keep it"
+        " until network.vip takes over"
     ) in map(str, transcribed(configuration(), pod).changed)
 
 
@@ -495,27 +493,27 @@ TAINT = "{ key: node-role.kubernetes.io/control-plane, effect: NoSchedule }"
 
 
 @pytest.mark.parametrize(("taint", "takes_pods"), [(TAINT, False), ("", True)])
-def test_control_planes_take_pods_where_they_do_now(taint: str, takes_pods: bool) -> None:
-    found = transcribed(configuration(), NODE.format(name="cp-1.example.net", taint=taint, cpu="arm64"))
-    cluster = load(found.files["Pulumi.corp.yaml"])[0]["config"]["talos-stacks:cluster"]
+def test_control_plane_scheduling_follows_existing_taints(taint: str, takes_pods: bool) -> None:
+    result = transcribed(configuration(), NODE.format(name="cp-1.example.net", taint=taint, cpu="arm64"))
+    cluster = load(result.files["Pulumi.corp.yaml"])[0]["config"]["talos-stacks:cluster"]
     assert (cluster["allowSchedulingOnControlPlanes"], cluster["architecture"]) == (takes_pods, "arm64")
     assert cluster["nodes"] == [{"name": "cp-1", "role": "controlplane", "address": "10.0.0.11"}]
 
 
-def test_nodes_that_differ_where_a_stack_has_one_word_are_refused() -> None:
+def test_mixed_taints_and_architectures_are_rejected() -> None:
     nodes = [NODE.format(name="a", taint=TAINT, cpu="amd64"), NODE.format(name="b", taint="", cpu="arm64")]
-    assert [each.check for each in transcribed(configuration(), *nodes).refused] == [
+    assert [item.check for item in transcribed(configuration(), *nodes).refused] == [
         "nodes.taints",
         "nodes.architecture",
     ]
 
 
-def test_text_that_looks_like_a_template_stays_text() -> None:
-    found = transcribed(configuration(apiServer__extraEnvs=[{"name": "A", "value": "{{ secret }}"}]))
-    assert '      A: {{ "{{ secret }}" | flow }}' in found.files[CONTROL_PLANES].splitlines()
+def test_template_syntax_in_values_is_escaped() -> None:
+    result = transcribed(configuration(apiServer__extraEnvs=[{"name": "A", "value": "{{ secret }}"}]))
+    assert '      A: {{ "{{ secret }}" | flow }}' in result.files[CONTROL_PLANES].splitlines()
 
 
-def test_a_secret_in_a_file_that_is_no_yaml_is_not_quoted() -> None:
+def test_yaml_error_does_not_quote_secret() -> None:
     with pytest.raises(FindingsError) as caught:
         read_texts({"admin.yaml": "token: 'hunter2\nb: c"})
     assert "hunter2" not in str(caught.value)

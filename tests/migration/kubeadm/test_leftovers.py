@@ -1,4 +1,4 @@
-"""What kubeadm has left in a cluster, and what of it somebody still needs."""
+"""Which of kubeadm's objects are deleted after a migration, and which are still in use."""
 
 import base64
 from datetime import UTC, datetime, timedelta
@@ -32,35 +32,35 @@ def node(name: str, system: str = "Debian", ready: str = "True", hours: float = 
 
 
 def lists(**more: list[dict[str, Any]]) -> Lists:
-    """What kubeadm leaves, among what others have."""
+    """Return API lists with kubeadm's objects and unrelated ones."""
     paths = {"bindings": BINDINGS, "tokens": TOKENS, "nodes": NODES, "proxy": PROXY}
-    found: Lists = {path: [named("another-s")] for path in (*KINDS, PROXY)}
-    found["/api/v1/namespaces/kube-public/configmaps"] += [named("cluster-info")]
-    found["/api/v1/namespaces/kube-system/configmaps"] += [named("kubelet-config"), named("kubeadm-config")]
-    found[f"{RBAC}/namespaces/kube-system/roles"] += [named("kubeadm:nodes-kubeadm-config")]
-    found[BINDINGS] += [
+    api_lists: Lists = {path: [named("unrelated")] for path in (*KINDS, PROXY)}
+    api_lists["/api/v1/namespaces/kube-public/configmaps"] += [named("cluster-info")]
+    api_lists["/api/v1/namespaces/kube-system/configmaps"] += [named("kubelet-config"), named("kubeadm-config")]
+    api_lists[f"{RBAC}/namespaces/kube-system/roles"] += [named("kubeadm:nodes-kubeadm-config")]
+    api_lists[BINDINGS] += [
         named(f"kubeadm:{name}")
         for name in (
             *("cluster-admins", "get-nodes", "kubelet-bootstrap", "node-autoapprove-bootstrap"),
             *("node-autoapprove-certificate-rotation", "node-proxier"),
         )
     ]
-    found[TOKENS] = [named("kubeadm-certs"), token("ownown", NEW)]
-    found[NODES] = [node("cp-1", "Talos (v1.13.9)"), node("virtual", "")]
+    api_lists[TOKENS] = [named("kubeadm-certs"), token("ownown", NEW)]
+    api_lists[NODES] = [node("cp-1", "Talos (v1.13.9)"), node("virtual", "")]
     for name, objects in more.items():
-        found[paths[name]] += objects
-    return found
+        api_lists[paths[name]] += objects
+    return api_lists
 
 
-def left(found: Lists, *, admits_old: bool = True) -> list[str]:
-    return list(map(str, Leftovers(found, NOW, "ownown", admits_old=admits_old).removable))
+def removable(api_lists: Lists, *, admits_old: bool = True) -> list[str]:
+    return list(map(str, Leftovers(api_lists, NOW, "ownown", admits_old=admits_old).removable))
 
 
 RENEWAL = named("system-bootstrap-node-renewal")
 
 
-def test_what_only_kubeadm_reads_goes_first_and_then_who_may_read_it() -> None:
-    assert left(lists(bindings=[RENEWAL])) == [
+def test_data_is_deleted_before_its_rbac_rules() -> None:
+    assert removable(lists(bindings=[RENEWAL])) == [
         "ConfigMap kube-public/cluster-info",
         "ConfigMap kube-system/kubelet-config",
         "ConfigMap kube-system/kubeadm-config",
@@ -74,33 +74,35 @@ def test_what_only_kubeadm_reads_goes_first_and_then_who_may_read_it() -> None:
     ]
 
 
-def test_rights_that_something_still_needs_stay() -> None:
-    found = lists(proxy=[named("kube-proxy")])
-    found[TOKENS] = [token("ownown", f"{OLD},{NEW}")]
-    assert Leftovers(found, NOW, "ownown", admits_old=True).joins_as_kubeadm
-    names = {each.rpartition(":")[2] for each in left(found) if each.startswith("ClusterRoleBinding")}
-    assert names == {"get-nodes"}, "Talos's own for renewals is not there either"
+def test_bindings_in_use_are_kept() -> None:
+    api_lists = lists(proxy=[named("kube-proxy")])
+    api_lists[TOKENS] = [token("ownown", f"{OLD},{NEW}")]
+    assert Leftovers(api_lists, NOW, "ownown", admits_old=True).joins_as_kubeadm
+    names = {
+        leftover.rpartition(":")[2] for leftover in removable(api_lists) if leftover.startswith("ClusterRoleBinding")
+    }
+    assert names == {"get-nodes"}, "the renewal binding stays too, because Talos's equivalent is missing"
 
 
-def test_admin_conf_is_nobody_s_to_close_but_its_users_until_its_ca_is_gone() -> None:
+def test_admin_binding_is_kept_until_ca_is_rotated() -> None:
     admins = "ClusterRoleBinding kubeadm:cluster-admins"
-    assert admins not in left(lists()) and admins in left(lists(), admits_old=False)
+    assert admins not in removable(lists()) and admins in removable(lists(), admits_old=False)
     assert Leftovers(lists(), NOW, "ownown", admits_old=True).opens_admin_conf
 
 
-def test_tokens_of_kubeadm_go_but_for_the_one_that_machines_join_with_and_those_of_others() -> None:
+def test_only_unused_kubeadm_tokens_are_deleted() -> None:
     certificates = "Proxy for managing TTL for the kubeadm-certs secret"
     more = [
         token("oldold", OLD),
         token("others", "system:bootstrappers:scaler"),
         token("upload", "", description=certificates),
     ]
-    found = [each for each in left(lists(tokens=more)) if "bootstrap-token" in each]
-    assert found == ["Secret kube-system/bootstrap-token-oldold", "Secret kube-system/bootstrap-token-upload"]
+    tokens = [leftover for leftover in removable(lists(tokens=more)) if "bootstrap-token" in leftover]
+    assert tokens == ["Secret kube-system/bootstrap-token-oldold", "Secret kube-system/bootstrap-token-upload"]
 
 
 @pytest.mark.parametrize(
-    ("machine", "is_there", "is_left"),
+    ("machine", "is_running", "is_leftover"),
     [
         (node("old-1"), True, False),
         (node("old-1", ready="False"), True, False),
@@ -108,9 +110,11 @@ def test_tokens_of_kubeadm_go_but_for_the_one_that_machines_join_with_and_those_
         (node("old-1", ready="Unknown"), False, True),
         (node("w-1", "Talos (v1.13.9)", "Unknown"), False, False),
     ],
-    ids=["ready", "not ready", "silent for minutes", "gone", "of Talos"],
+    ids=["ready", "not ready", "briefly unreachable", "gone", "Talos"],
 )
-def test_a_node_is_left_when_its_machine_is_gone(machine: dict[str, Any], is_there: bool, is_left: bool) -> None:
-    found = lists(nodes=[machine])
-    assert bool(Leftovers(found, NOW, "ownown", admits_old=True).machines) is is_there
-    assert ("Node old-1" in left(found)) is is_left
+def test_node_is_leftover_once_its_machine_is_gone(
+    machine: dict[str, Any], is_running: bool, is_leftover: bool
+) -> None:
+    api_lists = lists(nodes=[machine])
+    assert bool(Leftovers(api_lists, NOW, "ownown", admits_old=True).machines) is is_running
+    assert ("Node old-1" in removable(api_lists)) is is_leftover

@@ -1,4 +1,4 @@
-"""The PKI of a kubeadm cluster: what becomes of it, and what is refused, by its file."""
+"""Import of a kubeadm PKI, and the error for each invalid file."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -30,23 +30,23 @@ def good() -> Files:
     return pki()
 
 
-def refusals(files: Files, token: str | None = TOKEN) -> list[str]:
+def import_errors(files: Files, token: str | None = TOKEN) -> list[str]:
     with pytest.raises(RefusedSecrets) as caught:
         import_pki(files, token)
-    said = [f"{each.message}; {each.cure}" for each in caught.value.findings]
+    messages = [f"{item.message}; {item.cure}" for item in caught.value.findings]
     body = [line for text in files.values() for line in text.splitlines() if len(line) > 40]
-    assert not any(secret in each for secret in (*body, token or TOKEN) for each in said)
-    return said
+    assert not any(secret in item for secret in (*body, token or TOKEN) for item in messages)
+    return messages
 
 
-def test_the_cas_and_keys_stay_and_the_rest_is_made_up(good: Files) -> None:
-    made, again = import_pki(good, f"{TOKEN}\n").bundle, import_pki(good, TOKEN).bundle
-    assert (made.k8s.crt, made.k8s.key) == (good["ca.crt"], good["ca.key"])
-    assert (made.etcd.crt, made.etcd.key) == (good["etcd/ca.crt"], good["etcd/ca.key"])
-    assert made.k8s_aggregator.crt == good["front-proxy-ca.crt"]
-    assert made.k8s_service_account.key == good["sa.key"] and made.bootstrap_token == TOKEN
-    assert made.os != again.os and made.cluster_id != again.cluster_id and made.trustd_token != again.trustd_token
-    assert import_secrets_yaml(write_secrets_yaml(made)).bundle == made
+def test_cas_are_kept_and_other_secrets_generated(good: Files) -> None:
+    bundle, again = import_pki(good, f"{TOKEN}\n").bundle, import_pki(good, TOKEN).bundle
+    assert (bundle.k8s.crt, bundle.k8s.key) == (good["ca.crt"], good["ca.key"])
+    assert (bundle.etcd.crt, bundle.etcd.key) == (good["etcd/ca.crt"], good["etcd/ca.key"])
+    assert bundle.k8s_aggregator.crt == good["front-proxy-ca.crt"]
+    assert bundle.k8s_service_account.key == good["sa.key"] and bundle.bootstrap_token == TOKEN
+    assert bundle.os != again.os and bundle.cluster_id != again.cluster_id and bundle.trustd_token != again.trustd_token
+    assert import_secrets_yaml(write_secrets_yaml(bundle)).bundle == bundle
 
 
 def pkcs8(key: str) -> str:
@@ -62,11 +62,11 @@ def pkcs8(key: str) -> str:
         lambda text: f"\ufeff{text}\n\n",
     ],
 )
-def test_what_editors_and_openssl_do_to_files_is_undone(good: Files, change: Callable[[str], str]) -> None:
-    made = import_pki({name: change(text) for name, text in good.items()}, TOKEN).bundle
+def test_pem_formatting_variants_are_normalized(good: Files, change: Callable[[str], str]) -> None:
+    bundle = import_pki({name: change(text) for name, text in good.items()}, TOKEN).bundle
     expected = import_pki(good, TOKEN).bundle
     for name in ("k8s", "etcd", "k8s_aggregator", "k8s_service_account"):
-        assert getattr(made, name) == getattr(expected, name)
+        assert getattr(bundle, name) == getattr(expected, name)
 
 
 def ca(**options: object) -> Files:
@@ -94,8 +94,7 @@ WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
     ),
     "an external CA": (
         lambda _: {"ca.key": ""},
-        "ca.key is missing or empty; copy it from /etc/kubernetes/pki of a control plane, or bring it from where an"
-        " external CA is kept",
+        "ca.key is missing or empty; copy it from /etc/kubernetes/pki on a control plane node or from your external CA",
     ),
     "no CA": (lambda _: ca(is_ca=False), "ca.crt of CN=kubernetes is not that of a CA"),
     "an intermediate": (
@@ -112,15 +111,15 @@ WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
     ),
     "older signers of tokens": (
         lambda good: {"sa.pub": good["sa.pub"] + public(good["ca.key"])},
-        "sa.pub has 2 keys, and Talos takes only tokens signed with sa.key; when no token of the others is in use",
+        "sa.pub has 2 keys, but Talos accepts only tokens signed with sa.key; once no token signed with another key",
     ),
     "sa.pub of another cluster": (
         lambda good: {"sa.pub": public(good["ca.key"])},
-        "sa.pub does not have the public key of sa.key; take both from the same control plane",
+        "sa.pub does not contain the public key of sa.key; copy both from the same node",
     ),
     "a private key as sa.pub": (
         lambda good: {"sa.pub": good["sa.key"]},
-        "sa.pub does not have the public key of sa.key",
+        "sa.pub does not contain the public key of sa.key",
     ),
     "sa.pub that is cut off": (
         lambda good: {"sa.pub": "-----BEGIN PUBLIC KEY-----\nMIIB\n-----END PUBLIC KEY-----\n"},
@@ -130,56 +129,61 @@ WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
 
 
 @pytest.mark.parametrize("case", WRONG)
-def test_what_cannot_serve_is_refused_by_its_file(good: Files, case: str) -> None:
+def test_invalid_file_is_rejected_by_name(good: Files, case: str) -> None:
     change, message = WRONG[case]
-    (said,) = refusals({**good, **change(good)})
-    assert said.startswith(message)
+    (message_text,) = import_errors({**good, **change(good)})
+    assert message_text.startswith(message)
 
 
-def test_without_the_ca_of_etcd_no_member_could_join(good: Files) -> None:
-    said = refusals({name: text for name, text in good.items() if not name.startswith("etcd/")})
-    assert [each.partition(";")[0] for each in said] == [
+def test_missing_etcd_ca_is_rejected(good: Files) -> None:
+    messages = import_errors({name: text for name, text in good.items() if not name.startswith("etcd/")})
+    assert [item.partition(";")[0] for item in messages] == [
         "etcd/ca.crt is missing or empty",
         "etcd/ca.key is missing or empty",
     ]
-    assert all("an etcd that runs elsewhere is none that Talos can join" in each for each in said)
+    assert all("Talos cannot join an external etcd" in item for item in messages)
 
 
-def test_a_token_has_its_form_and_comes_from_the_cluster(good: Files) -> None:
-    (said,) = refusals(good, "ABCDEF.0123456789abcdef")
-    assert said.startswith("the bootstrap token is no bootstrap token: six characters, a dot and sixteen more")
-    (said,) = refusals(good, "\n")
-    assert said.startswith("the bootstrap token is missing; make one on a control plane: `kubeadm token create --ttl 0")
+def test_malformed_or_empty_token_is_rejected(good: Files) -> None:
+    (message,) = import_errors(good, "ABCDEF.0123456789abcdef")
+    assert message.startswith("the bootstrap token is no bootstrap token: six characters, a dot and sixteen more")
+    (message,) = import_errors(good, "\n")
+    assert message.startswith(
+        "the bootstrap token is missing; create one on a control plane node: `kubeadm token create"
+    )
+    assert "--ttl 0" in message
 
 
-def test_everything_wrong_with_a_folder_is_said_at_once(good: Files) -> None:
+def test_all_pki_errors_are_reported_at_once(good: Files) -> None:
     expired = ca(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1))
-    said = refusals({**good, **expired, "ca.key": "", "etcd/ca.key": good["ca.key"], "sa.key": "hello"}, "hunter2")
-    assert [each.split(" ")[0] for each in said] == ["ca.key", "sa.key", "the", "etcd/ca.crt", "ca.crt"]
-    assert len(refusals({}, "")) == 9
+    messages = import_errors(
+        {**good, **expired, "ca.key": "", "etcd/ca.key": good["ca.key"], "sa.key": "hello"}, "hunter2"
+    )
+    assert [item.split(" ")[0] for item in messages] == ["ca.key", "sa.key", "the", "etcd/ca.crt", "ca.crt"]
+    assert len(import_errors({}, "")) == 9
 
 
-def test_a_ca_that_ends_within_a_year_is_told_with_its_file(good: Files) -> None:
+def test_ca_expiring_within_a_year_gives_warning(good: Files) -> None:
     end = NOW + timedelta(days=20)
-    (said,) = import_pki({**good, **ca(end=end)}, TOKEN).warnings
-    assert said.message == f"ca.crt ends on {end:%Y-%m-%d}, within a year"
+    (warning,) = import_pki({**good, **ca(end=end)}, TOKEN).warnings
+    assert warning.message == f"ca.crt ends on {end:%Y-%m-%d}, within a year"
 
 
-def test_one_ca_for_etcd_and_kubernetes_is_warned_of(good: Files) -> None:
+def test_ca_shared_by_etcd_and_kubernetes_gives_warning(good: Files) -> None:
     shared = {**good, "etcd/ca.crt": good["ca.crt"], "etcd/ca.key": good["ca.key"]}
-    (said,) = import_pki(shared, TOKEN).warnings
-    assert said.message == "etcd/ca.crt is the CA of ca.crt too: each lets in the clients of the other"
+    (warning,) = import_pki(shared, TOKEN).warnings
+    assert warning.message == "etcd/ca.crt is the CA of ca.crt too: each lets in the clients of the other"
 
 
-def test_a_new_signer_is_written_as_talos_reads_it(good: Files) -> None:
+def test_pkcs8_service_account_key_is_converted(good: Files) -> None:
     key = write_key(ec.generate_private_key(ec.SECP384R1()))
-    made = import_pki({**good, "sa.key": pkcs8(key), "sa.pub": public(key)}, TOKEN).bundle
-    assert made.k8s_service_account.key == key
+    bundle = import_pki({**good, "sa.key": pkcs8(key), "sa.pub": public(key)}, TOKEN).bundle
+    assert bundle.k8s_service_account.key == key
 
 
-def test_a_ca_from_before_identifiers_signs_clients(good: Files) -> None:
-    made = import_pki(good, TOKEN).bundle
-    issuer = x509.load_pem_x509_certificate(made.k8s.crt.encode())
-    assert not [each for each in issuer.extensions if each.oid == ExtensionOID.SUBJECT_KEY_IDENTIFIER]
-    client = client_certificate(made.k8s, "system:masters", "admin")
+def test_ca_without_key_identifier_signs_client_certificates(good: Files) -> None:
+    bundle = import_pki(good, TOKEN).bundle
+    issuer = x509.load_pem_x509_certificate(bundle.k8s.crt.encode())
+    assert not [item for item in issuer.extensions if item.oid == ExtensionOID.SUBJECT_KEY_IDENTIFIER]
+    client = client_certificate(bundle.k8s, "system:masters", "admin")
     x509.load_pem_x509_certificate(client.crt.encode()).verify_directly_issued_by(issuer)

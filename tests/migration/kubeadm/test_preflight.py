@@ -13,8 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import CHECKS, Cluster, Plan, Report, Severity, preflight
-from talos_stacks.migration.kubeadm.preflight import remediations as cures
+from talos_stacks.migration.kubeadm.preflight import CHECKS, Cluster, Plan, Report, Severity, cures, preflight
 from talos_stacks.versions import Version, read_version
 from tests.migration.kubeadm.clusters import arguments, configuration
 
@@ -22,28 +21,28 @@ NOW = datetime(2026, 12, 1, tzinfo=UTC)
 GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:nodes"
 
 
-def checked(
+def run_preflight(
     *documents: object,
     waive: Mapping[str, str] | None = None,
     talos: str = "v1.13.9",
     opens_cilium_alone: bool | None = None,
     **changes: Any,
 ) -> Report:
-    """A small cluster with more objects: files called 1.yaml and so on."""
+    """Run the preflight on a minimal cluster and further documents, which are named 1.yaml, 2.yaml and so on."""
     version = read_version(talos)
     assert isinstance(version, Version)
     texts = {
-        f"{number}.yaml": each if isinstance(each, str) else json.dumps(each)
-        for number, each in enumerate(documents, 1)
+        f"{number}.yaml": item if isinstance(item, str) else json.dumps(item)
+        for number, item in enumerate(documents, 1)
     }
     plan = Plan(version, NOW, opens_cilium_alone=opens_cilium_alone)
     return preflight(read_texts({"kubeadm.yaml": configuration(**changes), **texts}), plan, waive or {})
 
 
-def said(report: Report, check: str) -> list[str]:
-    """What one check says, with its weight in front, and without its cure."""
-    found = [each for each in report.problems if each.finding.check == check]
-    return [f"{each.severity} {each.finding.place}: {each.finding.message}" for each in found]
+def findings_of(report: Report, check: str) -> list[str]:
+    """Return the findings of one check, each with its severity and without its hint."""
+    matches = [item for item in report.problems if item.finding.check == check]
+    return [f"{item.severity} {item.finding.place}: {item.finding.message}" for item in matches]
 
 
 def node(name: str, address: str, *, control_plane: bool = True, **spec: Any) -> dict[str, Any]:
@@ -59,8 +58,8 @@ def etcd(version: str, *more: str) -> dict[str, Any]:
 
 def api_server(*more: str) -> dict[str, Any]:
     container = {"name": "kube-apiserver", "image": "a:v1.33.5", "command": ["kube-apiserver", *more]}
-    notes = {"kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint": "10.0.0.11:6443"}
-    metadata = {"labels": {"tier": "control-plane"}, "annotations": notes}
+    annotations = {"kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint": "10.0.0.11:6443"}
+    metadata = {"labels": {"tier": "control-plane"}, "annotations": annotations}
     return {"kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
 
 
@@ -78,10 +77,10 @@ def token(**changes: str) -> dict[str, Any]:
 
 
 def certificate(*names: str) -> str:
-    """One that an API server could have, for these names and addresses."""
+    """Return a certificate with these SANs."""
     key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name([])
     builder = x509.CertificateBuilder(name, name, key.public_key(), 1, NOW, NOW + timedelta(days=1))
-    values = [x509.IPAddress(ip_address(each)) if each[0].isdigit() else x509.DNSName(each) for each in names]
+    values = [x509.IPAddress(ip_address(item)) if item[0].isdigit() else x509.DNSName(item) for item in names]
     signed = builder.add_extension(x509.SubjectAlternativeName(values), critical=False).sign(key, hashes.SHA256())
     return signed.public_bytes(Encoding.PEM).decode()
 
@@ -101,93 +100,91 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "etcd-stacked",
             [],
             {"etcd__external": {"endpoints": ["https://10.0.0.5:2379"]}},
-            "stop kubeadm.yaml: etcd.external: https://10.0.0.5:2379 is an etcd that does not run on the control"
-            " planes, and Talos can join no other",
+            "stop kubeadm.yaml: etcd.external: https://10.0.0.5:2379 is an external etcd, but Talos can join only a"
+            " stacked etcd",
         ),
         (
             "etcd-stacked",
             [api_server(), etcd("3.5.26-0", "--advertise-client-urls=https://192.168.7.1:2379")],
             {},
-            "stop 2.yaml: --advertise-client-urls: https://192.168.7.1:2379 is at no API server's address, where Talos"
-            " looks for members, at port 2379",
+            "stop 2.yaml: --advertise-client-urls: https://192.168.7.1:2379 is not an API server's address with port"
+            " 2379, where Talos looks for members",
         ),
         (
             "etcd-version",
             [etcd("3.5.21-0")],
             {},
-            "stop 1.yaml: image: etcd v3.6 of Talos v1.13.9 joins as a learner, and v3.5.21 can lose its promotion, as"
-            " all before v3.5.26",
+            "stop 1.yaml: image: etcd v3.6 of Talos v1.13.9 joins as a learner, whose promotion etcd v3.5.21 can lose"
+            " (fixed in v3.5.26)",
         ),
         (
             "etcd-version",
             [etcd("3.5.26-0")],
             {"talos": "v1.14.0"},
-            "stop 1.yaml: image: etcd v3.7 of Talos v1.14.0 skips a minor version after the v3.5.26 that runs",
+            "stop 1.yaml: image: etcd v3.7 of Talos v1.14.0 skips a minor version after the running etcd v3.5.26",
         ),
         (
             "etcd-version",
             [etcd("3.6.6-0")],
             {"talos": "v1.10.9"},
-            "stop 1.yaml: image: etcd v3.5 of Talos v1.10.9 is older than the v3.6.6 that runs, which lets no older one"
-            " join",
+            "stop 1.yaml: image: etcd v3.5 of Talos v1.10.9 is older than the running etcd v3.6.6 and cannot join it",
         ),
-        ("etcd-version", [], {}, "unknown input: which etcd runs on every control plane was not handed in"),
+        ("etcd-version", [], {}, "unknown input: the etcd manifests of some control plane nodes were not provided"),
         (
             "etcd-version",
             [etcd("3.6.6-0"), CP, node("cp-2", "10.0.0.12")],
             {},
-            "unknown input: which etcd runs on every control plane was not handed in",
+            "unknown input: the etcd manifests of some control plane nodes were not provided",
         ),
         (
             "etcd-version",
             [etcd("latest")],
             {},
-            "unknown 1.yaml: image: the image does not say which version of etcd runs",
+            "unknown 1.yaml: image: the image tag does not show the etcd version",
         ),
         (
             "etcd-version",
             [etcd("3.5.26-0")],
             {"talos": "v1.10.6"},
-            "stop input: Talos v1.10.6 has an etcd that can lose the promotion of a learner",
+            "stop input: Talos v1.10.6 has an etcd version that can lose a learner's promotion",
         ),
         (
             "etcd-v2-data",
             [etcd("3.5.26-0"), CP],
             {},
-            "unknown input: whether etcd has data of its second API is not known of cp-1",
+            "unknown input: etcd's v2 store was not checked on cp-1",
         ),
         (
             "etcd-v2-data",
             [etcd("3.5.26-0"), CP, evidence("cp-1", v2store="Error: detected custom content in v2store")],
             {},
-            "stop 3.yaml: v2store: etcd has data of its second API, with which 3.6 does not start",
+            "stop 3.yaml: v2store: etcd has custom data in its v2 store, so etcd 3.6 would not start",
         ),
         (
             "api-certificate",
             [CP],
             {},
-            "stop kubeadm.yaml: apiServer.certSANs: has no 127.0.0.1 and localhost, so that the certificate of cp-1 has"
-            " none either",
+            "stop kubeadm.yaml: apiServer.certSANs: lacks 127.0.0.1 and localhost, and so does the certificate of cp-1",
         ),
         (
             "api-certificate",
             [CP],
             {"apiServer__certSANs": ["localhost", "127.0.0.1"]},
-            "unknown kubeadm.yaml: apiServer.certSANs: has 127.0.0.1 and localhost, but the certificate of cp-1 may be"
-            " older",
+            "unknown kubeadm.yaml: apiServer.certSANs: includes 127.0.0.1 and localhost, but the certificate of cp-1"
+            " may predate them",
         ),
         (
             "api-certificate",
             [CP, certificate("cp-1", "kubernetes.default.svc", "127.0.0.1")],
             {"apiServer__certSANs": ["localhost", "127.0.0.1"]},
-            "stop 2.yaml: the API server's certificate has no localhost",
+            "stop 2.yaml: the API server's certificate lacks localhost",
         ),
         (
             "encryption-keys",
             [],
             {"apiServer__extraArgs": arguments(encryption_provider_config="/etc/e.yaml")},
-            "unknown kubeadm.yaml: apiServer.extraArgs.encryption-provider-config: /etc/e.yaml is a file with a"
-            " EncryptionConfiguration, which is not there",
+            "unknown kubeadm.yaml: apiServer.extraArgs.encryption-provider-config: /etc/e.yaml refers to a file of"
+            " kind EncryptionConfiguration, which was not provided",
         ),
         (
             "encryption-keys",
@@ -198,22 +195,22 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
                 }
             ],
             {"apiServer__extraArgs": arguments(encryption_provider_config="/etc/e.yaml")},
-            "stop kubeadm.yaml: apiServer.extraArgs.encryption-provider-config: /etc/e.yaml encrypts by kms with no"
+            "stop kubeadm.yaml: apiServer.extraArgs.encryption-provider-config: /etc/e.yaml encrypts with kms and no"
             " key, which Talos cannot read",
         ),
-        ("bootstrap-token", [], {}, "unknown input: no bootstrap token was handed in"),
+        ("bootstrap-token", [], {}, "unknown input: no bootstrap token was provided"),
         (
             "bootstrap-token",
             [{"kind": "SecretList"}],
             {},
-            "stop input: there is no bootstrap token, without which no Talos node joins",
+            "stop input: there is no bootstrap token, so Talos nodes cannot join",
         ),
         (
             "bootstrap-token",
             [token(expiration="2026-11-30T12:00:00Z", usage_bootstrap_authentication="false")],
             {},
-            "stop 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token has expired on 2026-11-30 and"
-            " is not for joining (usage-bootstrap-authentication)",
+            "stop 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token expired on 2026-11-30 and"
+            " is not enabled for authentication (usage-bootstrap-authentication)",
         ),
         (
             "bootstrap-token",
@@ -226,52 +223,52 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
             "bootstrap-token",
             [token(expiration="2026-12-01T08:00:00Z")],
             {},
-            "warning 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token ends within a day; later"
-            " nodes could not join",
+            "warning 1.yaml: Secret/kube-system/bootstrap-token-abcdef: the bootstrap token expires within a day,"
+            " after which nodes cannot join",
         ),
         (
             "endpoint-health",
             [],
             {},
-            "unknown kubeadm.yaml: controlPlaneEndpoint: how lb.example.net:6443 checks the API servers is not in the"
-            " cluster",
+            "unknown kubeadm.yaml: controlPlaneEndpoint: cannot determine how lb.example.net:6443 checks the health of"
+            " the API servers",
         ),
         (
             "anonymous-probe",
             [workload(container={"name": "a", "command": ["wget", "https://kubernetes.default.svc/livez"]})],
             {},
-            "stop 1.yaml: DaemonSet/apps/agent.containers.a: asks an API server for its health without an identity,"
-            " which Talos's refuse",
+            "stop 1.yaml: DaemonSet/apps/agent.containers.a: checks an API server's health anonymously, which Talos"
+            " rejects",
         ),
         (
             "anonymous-probe",
             [workload(container={"name": "a", "livenessProbe": {"httpGet": {"port": 6443, "path": "/livez"}}})],
             {},
-            "stop 1.yaml: DaemonSet/apps/agent.containers.a: asks an API server for its health without an identity,"
-            " which Talos's refuse",
+            "stop 1.yaml: DaemonSet/apps/agent.containers.a: checks an API server's health anonymously, which Talos"
+            " rejects",
         ),
-        ("host-path", [], {}, "unknown input: no add-ons were handed in"),
+        ("host-path", [], {}, "unknown input: no workloads were provided"),
         (
             "host-path",
             [workload(volumes=[{"name": "docker", "hostPath": {"path": "/var/run/docker.sock"}}])],
             {},
-            "stop 1.yaml: DaemonSet/apps/agent.volumes.docker: mounts /var/run/docker.sock of the machine, which Talos"
-            " has not",
+            "stop 1.yaml: DaemonSet/apps/agent.volumes.docker: mounts the host path /var/run/docker.sock, which does"
+            " not exist on Talos",
         ),
         (
             "host-path",
             [workload(volumes=[{"name": "flex", "hostPath": {"path": "/usr/libexec/kubernetes/kubelet-plugins"}}])],
             {"talos": "v1.14.0"},
-            "stop 1.yaml: DaemonSet/apps/agent.volumes.flex: mounts /usr/libexec/kubernetes/kubelet-plugins of the"
-            " machine, which Talos has not",
+            "stop 1.yaml: DaemonSet/apps/agent.volumes.flex: mounts the host path"
+            " /usr/libexec/kubernetes/kubelet-plugins, which does not exist on Talos",
         ),
-        ("nodes", [], {}, "unknown input: no Nodes were handed in, so that there may be more control planes"),
-        ("disruption-budget", [], {}, "unknown input: no disruption budgets were handed in"),
+        ("nodes", [], {}, "unknown input: no Nodes were provided, so there may be more control plane nodes"),
+        ("disruption-budget", [], {}, "unknown input: no PodDisruptionBudgets were provided"),
         (
             "disruption-budget",
             [{**BUDGET, "spec": {"maxUnavailable": 0}}],
             {},
-            "stop 1.yaml: PodDisruptionBudget/apps/db: lets no pod go: maxUnavailable is 0",
+            "stop 1.yaml: PodDisruptionBudget/apps/db: allows no eviction: maxUnavailable is 0",
         ),
         (
             "disruption-budget",
@@ -280,36 +277,37 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
                 workload("Deployment", "db"),
             ],
             {},
-            "stop 1.yaml: PodDisruptionBudget/apps/db: lets no pod go: minAvailable is 1, and there are no more"
-            " replicas",
+            "stop 1.yaml: PodDisruptionBudget/apps/db: allows no eviction: minAvailable is 1, and there is no spare"
+            " replica",
         ),
         (
             "cilium-endpoint",
             [workload(name="cilium", container={"env": [{"name": "KUBERNETES_SERVICE_PORT", "value": "7445"}]})],
             {},
-            "stop 1.yaml: DaemonSet/apps/cilium.k8sServicePort: looks for the API at port 7445 (KubePrism), which"
-            " kubeadm's machines have not",
+            "stop 1.yaml: DaemonSet/apps/cilium.k8sServicePort: connects to the API at port 7445 (KubePrism), which"
+            " kubeadm nodes do not have",
         ),
         (
             "cilium-envoy",
             [workload(name="cilium-envoy")],
             {},
-            "warning 1.yaml: DaemonSet/apps/cilium-envoy.updateStrategy: restarts on kubeadm's machines too, and cuts"
-            " the connections that go through it (updateStrategy)",
+            "warning 1.yaml: DaemonSet/apps/cilium-envoy.updateStrategy: would also restart on kubeadm nodes and break"
+            " the connections through it",
         ),
-        ("local-volume", [], {}, "unknown input: no PersistentVolumes were handed in"),
+        ("local-volume", [], {}, "unknown input: no PersistentVolumes were provided"),
         (
             "cloud-provider",
             [node("cp-1", "10.0.0.11", taints=[{"key": "node.cloudprovider.kubernetes.io/uninitialized"}])],
             {},
-            "stop 1.yaml: Node/cp-1.taints: still waits for the cloud controller, as each Talos node would",
+            "stop 1.yaml: Node/cp-1.taints: has not been initialized by the cloud controller, so Talos nodes would not"
+            " be either",
         ),
-        ("clock", [CP], {}, "unknown input: whether the clock follows a time server is not known of cp-1"),
+        ("clock", [CP], {}, "unknown input: clock synchronization was not checked on cp-1"),
         (
             "clock",
             [CP, "kind: NodeEvidence\nnode: cp-1.corp.test\nsynchronized: no\n"],
             {},
-            "stop 2.yaml: synchronized: the clock follows no time server",
+            "stop 2.yaml: synchronized: the clock is not synchronized",
         ),
         (
             "node-ports",
@@ -319,7 +317,7 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
                 evidence("probe", reaches={f"10.0.0.11:{port}": "open" for port in (2380, 6443, 10250)}),
             ],
             {},
-            "unknown input: nobody has tried the way from where Talos's machines will be to cp-1:2379",
+            "unknown input: no connection was tested from the Talos nodes' network to cp-1:2379",
         ),
         (
             "node-ports",
@@ -337,17 +335,17 @@ BUDGET: dict[str, Any] = {"kind": "PodDisruptionBudget", "metadata": {"namespace
         ),
     ],
 )
-def test_what_stands_in_the_way_is_said_with_weight_and_place(
+def test_problem_is_reported_with_severity_and_location(
     check: str, documents: list[object], changes: dict[str, Any], expected: str
 ) -> None:
-    assert said(checked(*documents, **changes), check) == [expected]
+    assert findings_of(run_preflight(*documents, **changes), check) == [expected]
 
 
-@pytest.mark.parametrize(("must", "cure"), [(2, "wait until all its pods are healthy"), (3, "let it allow one")])
-def test_a_living_budget_that_lets_no_pod_go_names_what_helps(must: int, cure: str) -> None:
-    budget = {**BUDGET, "status": {"expectedPods": 3, "desiredHealthy": must, "currentHealthy": 2}}
-    (found,) = [each for each in checked(budget).of(Severity.STOP) if each.check == "disruption-budget"]
-    assert found.cure.startswith(cure)
+@pytest.mark.parametrize(("required", "fix"), [(2, "wait until all its pods are healthy"), (3, "allow one disruption")])
+def test_hint_for_blocking_budget_depends_on_its_status(required: int, fix: str) -> None:
+    budget = {**BUDGET, "status": {"expectedPods": 3, "desiredHealthy": required, "currentHealthy": 2}}
+    (matches,) = [item for item in run_preflight(budget).of(Severity.STOP) if item.check == "disruption-budget"]
+    assert matches.cure.startswith(fix)
 
 
 @pytest.mark.parametrize(
@@ -376,55 +374,55 @@ def test_a_living_budget_that_lets_no_pod_go_names_what_helps(must: int, cure: s
         ("local-volume", [{"kind": "PersistentVolume", "metadata": {"name": "a"}, "spec": {"csi": {}}}], {}),
     ],
 )
-def test_what_is_right_is_not_mentioned(check: str, documents: list[object], changes: dict[str, Any]) -> None:
-    assert said(checked(*documents, **changes), check) == []
+def test_valid_input_has_no_finding(check: str, documents: list[object], changes: dict[str, Any]) -> None:
+    assert findings_of(run_preflight(*documents, **changes), check) == []
 
 
-@pytest.mark.parametrize(("alone", "weight"), [(True, ["stop"]), (None, ["warning"]), (False, [])])
-def test_calico_is_found_where_the_stack_opens_ciliums_ports_alone(alone: bool | None, weight: list[str]) -> None:
-    found = said(checked(workload(name="calico-node"), opens_cilium_alone=alone), "cni-ports")
-    assert [each.partition(" ")[0] for each in found] == weight
+@pytest.mark.parametrize(("only_cilium", "severities"), [(True, ["stop"]), (None, ["warning"]), (False, [])])
+def test_calico_is_reported_if_only_cilium_ports_are_open(only_cilium: bool | None, severities: list[str]) -> None:
+    matches = findings_of(run_preflight(workload(name="calico-node"), opens_cilium_alone=only_cilium), "cni-ports")
+    assert [item.partition(" ")[0] for item in matches] == severities
 
 
-def test_a_waiver_accepts_a_check_or_one_object_alone() -> None:
+def test_waiver_applies_to_check_or_single_object() -> None:
     pods = [workload(name=name, volumes=[{"name": "a", "hostPath": {"path": "/srv"}}]) for name in ("one", "two")]
-    report = checked(*pods, waive={"host-path@apps/one": "runs on workers of its own"})
-    assert [each.about for each in report.problems if each.finding.check == "host-path"] == ["apps/two"]
-    assert [each.reason for each in report.waived] == ["runs on workers of its own"]
-    assert not said(checked(*pods, waive={"host-path": "all are labelled"}), "host-path")
+    report = run_preflight(*pods, waive={"host-path@apps/one": "runs on workers of its own"})
+    assert [item.about for item in report.problems if item.finding.check == "host-path"] == ["apps/two"]
+    assert [item.reason for item in report.waived] == ["runs on workers of its own"]
+    assert not findings_of(run_preflight(*pods, waive={"host-path": "all are labeled"}), "host-path")
 
 
-def test_a_waiver_that_waives_nothing_stops_the_move() -> None:
-    found = checked(waive={"host-paths": "x", "cilium-envoy": "y"}).of(Severity.STOP)
-    assert [str(each) for each in found if str(each.place) == "--waive"] == [
-        "--waive: host-paths waives nothing; leave it out (is it host-path?)",
-        "--waive: cilium-envoy waives nothing; leave it out",
+def test_unused_waiver_blocks_migration() -> None:
+    matches = run_preflight(waive={"host-paths": "x", "cilium-envoy": "y"}).of(Severity.STOP)
+    assert [str(item) for item in matches if str(item.place) == "--waive"] == [
+        '--waive: host-paths matches no finding; remove it (did you mean "host-path"?)',
+        "--waive: cilium-envoy matches no finding; remove it",
     ]
 
 
-def test_a_report_is_clean_only_when_nothing_stops_and_nothing_is_unknown() -> None:
-    report = checked()
-    unknown = dict.fromkeys((each.finding.check for each in report.problems), "seen by hand")
-    assert not report.is_clean and checked(waive=unknown).is_clean
+def test_report_is_clean_only_without_stops_and_unknowns() -> None:
+    report = run_preflight()
+    unknown = dict.fromkeys((item.finding.check for item in report.problems), "checked manually")
+    assert not report.is_clean and run_preflight(waive=unknown).is_clean
     del unknown["clock"]
-    assert not checked(waive=unknown).is_clean
+    assert not run_preflight(waive=unknown).is_clean
 
 
-def test_every_check_has_an_id_and_says_what_it_asks_for() -> None:
-    assert all(each.says and name == name.lower() for name, each in CHECKS.items())
+def test_every_check_has_lowercase_id_and_description() -> None:
+    assert all(item.says and name == name.lower() for name, item in CHECKS.items())
 
 
-def test_the_secret_half_of_a_token_is_in_no_finding() -> None:
-    report = checked(token(expiration="2020-01-01T00:00:00Z"))
+def test_findings_never_contain_token_secret() -> None:
+    report = run_preflight(token(expiration="2020-01-01T00:00:00Z"))
     assert "0123456789abcdef" not in repr(report)
 
 
-def test_what_is_written_cures_what_was_found() -> None:
+def test_remediation_files_fix_their_findings() -> None:
     agent = {"securityContext": {"capabilities": {"add": ["SYS_MODULE"]}}}
     objects = read_texts({"a": configuration(), "b": json.dumps(workload(name="cilium", container=agent))})
     plan = Plan(Version(1, 13, 9), NOW, "abcdef")
     files = cures(Cluster(objects, plan), ("abcdef", "0123456789abcdef"))
-    assert not said(checked(files["bootstrap-token.yaml"]), "bootstrap-token")
+    assert not findings_of(run_preflight(files["bootstrap-token.yaml"]), "bootstrap-token")
     (values,) = load(files["cilium-values.yaml"])
     assert (values["updateStrategy"], values["k8sServiceHost"]) == ({"type": "OnDelete"}, "lb.example.net")
     assert "SYS_MODULE" not in values["securityContext"]["capabilities"]["ciliumAgent"]
@@ -433,16 +431,16 @@ def test_what_is_written_cures_what_was_found() -> None:
     assert binding["subjects"][0]["name"] == account["metadata"]["name"]
 
 
-def test_a_dead_master_is_one_finding_and_no_evidence_is_asked_of_it() -> None:
+def test_unreachable_control_plane_gives_one_finding() -> None:
     dead = node("cp-2", "10.0.0.12")
     dead["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    about_it = [each for each in checked(CP, dead).problems if "cp-2" in str(each.finding)]
-    assert [(each.severity, each.finding.check) for each in about_it] == [(Severity.UNKNOWN, "nodes")]
-    assert said(checked(CP, dead, waive={"nodes@cp-2": "it burnt"}), "nodes") == []
+    problems = [item for item in run_preflight(CP, dead).problems if "cp-2" in str(item.finding)]
+    assert [(item.severity, item.finding.check) for item in problems] == [(Severity.UNKNOWN, "nodes")]
+    assert findings_of(run_preflight(CP, dead, waive={"nodes@cp-2": "decommissioned"}), "nodes") == []
 
 
-def test_settings_are_judged_as_they_run() -> None:
+def test_running_flags_take_precedence_over_cluster_configuration() -> None:
     stale: dict[str, Any] = {"apiServer__extraArgs": arguments(oidc_ca_file="/etc/ca.pem")}
-    assert said(checked(api_server("--token-auth-file=/etc/tokens"), **stale), "settings") == [
-        "stop 1.yaml: --token-auth-file: /etc/tokens is a path of the machine, which Talos has not"
+    assert findings_of(run_preflight(api_server("--token-auth-file=/etc/tokens"), **stale), "settings") == [
+        "stop 1.yaml: --token-auth-file: /etc/tokens is a host path that does not exist on Talos"
     ]

@@ -1,4 +1,4 @@
-"""Directories that the real kubeadm made, compared with what Talos's own library makes of them."""
+"""Import PKI directories from the real kubeadm, and compare the result with Talos's own library."""
 
 from pathlib import Path
 
@@ -17,20 +17,20 @@ RELEASES = [SHARED, *(pytest.param(path, marks=pytest.mark.exhaustive) for path 
 
 
 def as_talosctl(target: Path) -> Bundle:
-    """What `talosctl gen secrets --from-kubernetes-pki` writes."""
-    question = {"pki": {"folder": str(target), "token": TOKEN, "contract": "v1.13"}}
-    (answer,) = ask(MACHINES[-1], [question])
-    assert "error" not in answer, answer
-    return read_secrets_yaml(answer["text"])
+    """Return the secrets that `talosctl gen secrets --from-kubernetes-pki` writes."""
+    request = {"pki": {"folder": str(target), "token": TOKEN, "contract": "v1.13"}}
+    (response,) = ask(MACHINES[-1], [request])
+    assert "error" not in response, response
+    return read_secrets_yaml(response["text"])
 
 
 @pytest.mark.parametrize("algorithm", ["RSA-2048", "ECDSA-P256"])
 @pytest.mark.parametrize("pins", RELEASES, ids=lambda path: path.name)
-def test_secrets_are_those_that_talosctl_would_take_over(pins: Path, algorithm: str, tmp_path: Path) -> None:
+def test_imported_secrets_match_talosctl(pins: Path, algorithm: str, tmp_path: Path) -> None:
     target, token = certificates(pins, tmp_path, algorithm), kubeadm(pins, "token", "generate")
     imported = import_pki(pki_files(target), token)
     assert not imported.warnings and imported.bundle.bootstrap_token == token.strip()
-    theirs = as_talosctl(target)
+    expected = as_talosctl(target)
     for name in ("k8s", "etcd", "k8s_aggregator", "k8s_service_account"):
-        assert getattr(imported.bundle, name) == getattr(theirs, name)
-    assert import_secrets_yaml(write_secrets_yaml(theirs)).bundle == theirs, "it holds what a cluster needs"
+        assert getattr(imported.bundle, name) == getattr(expected, name)
+    assert import_secrets_yaml(write_secrets_yaml(expected)).bundle == expected, "talosctl's secrets pass validation"

@@ -1,1 +1,1 @@
-"""Tests of clusters that become stacks."""
+"""Tests for importing an existing Talos cluster."""

@@ -1,4 +1,4 @@
-"""Clusters as people have them, by the patches that make them of what `talosctl gen config` writes."""
+"""Example clusters to import, each defined as patches on the output of `talosctl gen config`."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -27,8 +27,8 @@ MANIFEST = '{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {b: "{{
 
 
 @dataclass(frozen=True)
-class Shape:
-    """A cluster of two control planes and a worker. ``own`` patches have {name}, {address} and {more} in them."""
+class ExampleCluster:
+    """Two control plane nodes and a worker. ``own`` holds per-node patches that use {name}, {address} and {more}."""
 
     own: Sequence[str] = (STATIC, NAME)
     all: Sequence[str] = ()
@@ -37,16 +37,16 @@ class Shape:
     contract: str = "v1.13"
     image: str = f"{_FACTORY}/{PLAIN}:v1.13.9"
     waived: frozenset[str] = frozenset({"kubelet-subnets", "etcd-subnets"})
-    """What a new cluster would not be allowed."""
+    """The checks that the import is expected to waive."""
     secrets: Mapping[str, str] = field(default_factory=dict)
-    """What may be in no file."""
+    """The values that must not appear in any generated file."""
 
 
 VIP = ", vip: {ip: 10.1.0.10}"
 MACHINES = {"cp-1": ("10.1.0.11", VIP), "cp-2": ("10.1.0.12", VIP), "worker-1": ("10.1.0.21", "")}
-SHAPES: Mapping[str, Shape] = {
-    "addresses_and_a_vip": Shape(),
-    "control_planes_without_the_label_that_all_have": Shape(
+EXAMPLES: Mapping[str, ExampleCluster] = {
+    "addresses_and_a_vip": ExampleCluster(),
+    "control_planes_without_default_label": ExampleCluster(
         controlplane=(
             """
             machine:
@@ -56,16 +56,16 @@ SHAPES: Mapping[str, Shape] = {
             """,
         ),
     ),
-    "an_installer_of_talos_itself": Shape(
-        image="ghcr.io/siderolabs/installer:v1.13.9", waived=Shape.waived | {"installer"}
+    "installer_from_ghcr": ExampleCluster(
+        image="ghcr.io/siderolabs/installer:v1.13.9", waived=ExampleCluster.waived | {"installer"}
     ),
-    "an_installer_under_its_older_name": Shape(image=f"factory.talos.dev/installer/{PLAIN}:v1.13.9"),
-    "an_older_contract": Shape(
+    "legacy_installer_name": ExampleCluster(image=f"factory.talos.dev/installer/{PLAIN}:v1.13.9"),
+    "an_older_contract": ExampleCluster(
         own=(STATIC, "machine: {{network: {{hostname: {name}}}}}"),
         contract="v1.10",
         image=f"{_FACTORY}/{PLAIN}:v1.12.4",
     ),
-    "a_bond_with_a_vlan": Shape(
+    "a_bond_with_a_vlan": ExampleCluster(
         own=(
             NAME,
             """
@@ -80,11 +80,11 @@ SHAPES: Mapping[str, Shape] = {
         ),
         waived=frozenset({"vip"}),
     ),
-    "a_registry_with_a_password": Shape(
+    "a_registry_with_a_password": ExampleCluster(
         all=("machine: {registries: {config: {ghcr.io: {auth: {username: who-pulls, password: a-password}}}}}",),
         secrets={"registriesConfigGhcrIoAuthPassword": "a-password", "registriesConfigGhcrIoAuthUsername": "who-pulls"},
     ),
-    "an_extension_service_with_a_key": Shape(
+    "an_extension_service_with_a_key": ExampleCluster(
         all=(
             """
             apiVersion: v1alpha1
@@ -93,10 +93,10 @@ SHAPES: Mapping[str, Shape] = {
             environment: [TS_AUTHKEY=tskey-auth-one]
             """,
         ),
-        waived=Shape.waived | {"missing-extension"},
+        waived=ExampleCluster.waived | {"missing-extension"},
         secrets={"extensionServiceConfigTailscaleEnvironment0": "TS_AUTHKEY=tskey-auth-one"},
     ),
-    "volumes_and_a_firewall": Shape(
+    "volumes_and_a_firewall": ExampleCluster(
         worker=(
             """
             apiVersion: v1alpha1
@@ -114,9 +114,9 @@ SHAPES: Mapping[str, Shape] = {
             ingress: [{subnet: 10.0.0.0/8}]
             """,
         ),
-        waived=Shape.waived | {"firewall-drops-answers"},
+        waived=ExampleCluster.waived | {"firewall-drops-answers"},
     ),
-    "labels_taints_and_arguments": Shape(
+    "labels_taints_and_arguments": ExampleCluster(
         worker=("machine: {nodeLabels: {example.net/rack: r7}, kubelet: {extraArgs: {max-pods: '200'}}}",),
         controlplane=(
             """
@@ -126,20 +126,20 @@ SHAPES: Mapping[str, Shape] = {
             """,
         ),
     ),
-    "cilium_without_kube_proxy": Shape(
+    "cilium_without_kube_proxy": ExampleCluster(
         all=("cluster: {network: {cni: {name: none}}, proxy: {disabled: true}, discovery: {enabled: false}}",),
         controlplane=(f"cluster: {{inlineManifests: [{{name: cilium, contents: '{MANIFEST}'}}]}}",),
     ),
-    "host_names_with_a_domain": Shape(
-        own=(STATIC, NAME.replace("{name}", "{name}.Example.net")), waived=Shape.waived | {"host-name"}
+    "host_names_with_a_domain": ExampleCluster(
+        own=(STATIC, NAME.replace("{name}", "{name}.Example.net")), waived=ExampleCluster.waived | {"host-name"}
     ),
-    "host_names_with_a_domain_in_an_older_contract": Shape(
+    "host_names_with_a_domain_in_an_older_contract": ExampleCluster(
         own=(STATIC, "machine: {{network: {{hostname: {name}.example.net}}}}"),
         contract="v1.10",
-        waived=Shape.waived | {"host-name"},
+        waived=ExampleCluster.waived | {"host-name"},
     ),
-    "a_disk_beside_its_selector": Shape(all=("machine: {install: {disk: /dev/sda}}",)),
-    "audit_policies_of_which_one_differs": Shape(
+    "disk_and_disk_selector": ExampleCluster(all=("machine: {install: {disk: /dev/sda}}",)),
+    "audit_policy_per_node": ExampleCluster(
         own=(
             STATIC,
             NAME,
@@ -150,42 +150,44 @@ SHAPES: Mapping[str, Shape] = {
             """,
         ),
     ),
-    "workers_that_do_not_know_their_cluster": Shape(
-        worker=("cluster: {clusterName: {$patch: delete}}",), waived=Shape.waived | {"topology-owned"}
+    "workers_without_cluster_name": ExampleCluster(
+        worker=("cluster: {clusterName: {$patch: delete}}",), waived=ExampleCluster.waived | {"topology-owned"}
     ),
-    "an_endpoint_without_a_port": Shape(
+    "an_endpoint_without_a_port": ExampleCluster(
         all=("cluster: {controlPlane: {endpoint: 'https://k8s.example.net'}}",),
-        waived=Shape.waived | {"topology-owned", "api-certificate"},
+        waived=ExampleCluster.waived | {"topology-owned", "api-certificate"},
     ),
-    "a_pod_network_by_an_address_in_it": Shape(all=("cluster: {network: {podSubnets: [10.244.7.0/16]}}",)),
-    "a_cluster_named_after_its_domain": Shape(
-        all=("cluster: {clusterName: home.example.net}",), waived=Shape.waived | {"topology-owned"}
+    "pod_subnet_with_host_bits": ExampleCluster(all=("cluster: {network: {podSubnets: [10.244.7.0/16]}}",)),
+    "a_cluster_named_after_its_domain": ExampleCluster(
+        all=("cluster: {clusterName: home.example.net}",), waived=ExampleCluster.waived | {"topology-owned"}
     ),
-    "templates_of_others_in_texts": Shape(
+    "template_syntax_in_file_content": ExampleCluster(
         all=("machine: {files: [{path: /var/etc/one, op: create, permissions: 0o644, content: '{% if x %}${HOME}'}]}",)
     ),
 }
 
 
-VIP_ON_DHCP = Shape(own=(NAME, "machine: {{network: {{interfaces: [{{interface: eth0, dhcp: true{more}}}]}}}}"))
-"""Machines whose addresses only somebody else knows."""
+VIP_ON_DHCP = ExampleCluster(
+    own=(NAME, "machine: {{network: {{interfaces: [{{interface: eth0, dhcp: true{more}}}]}}}}")
+)
+"""A cluster whose configs contain no node addresses."""
 
 
 @cache
 def bundle() -> Bundle:
-    """Return the secrets of all of them."""
+    """Return the machine secrets that all example clusters share."""
     return generate_secrets("v1.13")
 
 
-def configurations(shape: Shape) -> dict[str, str]:
-    """Return the configuration of each machine by its name."""
-    found = {}
+def configurations(example: ExampleCluster) -> dict[str, str]:
+    """Return the machine config of each node, by name."""
+    configs = {}
     for name, (address, more) in MACHINES.items():
         kind = "worker" if "worker" in name else "controlplane"
-        own = [each.format(name=name, address=address, more=more) for each in shape.own]
-        image = f"machine: {{install: {{image: '{shape.image}'}}}}"
-        patches = (image, DISK, *own, *shape.all, *(shape.worker if kind == "worker" else shape.controlplane))
-        found[name] = generate_configuration(
-            GenerateArgs("prod", "https://10.1.0.10:6443", kind, bundle(), shape.contract, "1.33.1", patches)
+        own = [patch.format(name=name, address=address, more=more) for patch in example.own]
+        image = f"machine: {{install: {{image: '{example.image}'}}}}"
+        patches = (image, DISK, *own, *example.all, *(example.worker if kind == "worker" else example.controlplane))
+        configs[name] = generate_configuration(
+            GenerateArgs("prod", "https://10.1.0.10:6443", kind, bundle(), example.contract, "1.33.1", patches)
         )
-    return found
+    return configs

@@ -1,6 +1,6 @@
-"""What talhelper and topf make of a folder, by their rules, as far as the projects beside this file need them.
+"""Fake talhelper and topf: render machine configs by their rules, as far as the test projects need.
 
-Nothing is decrypted here: the machine secrets are always the same, whichever file has them.
+Nothing is decrypted. The machine secrets are the same for every project.
 """
 
 import hashlib
@@ -20,39 +20,44 @@ from tests.migration.talos.clusters import NAME, PLAIN, bundle
 
 
 def topf(folder: Path) -> Iterator[tuple[str, str]]:
-    """Yield file names with configurations: the installer, then the patches for all, for the role, for the host."""
+    """Yield file names and configs. Patch order: the installer, then all nodes, the role and the host."""
     cluster = _read(folder / "topf.yaml")
     root = folder / cluster.get("patchesDir", "")
     for node in cluster["nodes"]:
-        both = cluster | node
-        schematic = both.get("schematicId", PLAIN)
+        settings = cluster | node
+        schematic = settings.get("schematicId", PLAIN)
         if schematic.startswith("@"):
-            schematic = _id(_read(folder / schematic[1:]))
-        kind = f"{both.get('platform', 'metal')}-installer{'-secureboot' if both.get('secureboot') else ''}"
-        image = f"{both.get('factory', 'factory.talos.dev')}/{kind}/{schematic}:v{both['talosVersion']}"
+            schematic = _schematic_id(_read(folder / schematic[1:]))
+        kind = f"{settings.get('platform', 'metal')}-installer{'-secureboot' if settings.get('secureboot') else ''}"
+        image = f"{settings.get('factory', 'factory.talos.dev')}/{kind}/{schematic}:v{settings['talosVersion']}"
         levels = ("all", node["role"], f"node/{node['host']}")
         files = [file for level in levels for file in sorted((root / level).rglob("*.y*ml*"))]
-        patches = [_machine(install={"image": image}), *(_filled(file, {**cluster, "node": node}) for file in files)]
-        yield f"{node['host']}.yaml", _made(cluster, cluster["clusterEndpoint"], node["role"] != "worker", patches)
+        patches = [
+            _machine(install={"image": image}),
+            *(_render_patch(file, {**cluster, "node": node}) for file in files),
+        ]
+        yield f"{node['host']}.yaml", _generate(cluster, cluster["clusterEndpoint"], node["role"] != "worker", patches)
 
 
 def talhelper(folder: Path) -> Iterator[tuple[str, str]]:
-    """Yield the same: a node's keys replace those of its role; patches of the role, the node, the cluster follow."""
+    """Yield file names and configs. A node's keys override its role's. Patch order: role, node, cluster."""
     variables = _read(folder / "talenv.yaml") if (folder / "talenv.yaml").exists() else {}
     cluster = yaml.safe_load(Template((folder / "talconfig.yaml").read_text()).safe_substitute(variables))
     for node in cluster["nodes"]:
         role = cluster.get("controlPlane" if node["controlPlane"] else "worker", {})
         levels = (node, cluster) if node.get("overridePatches") else (role, node, cluster)
-        named = [each for level in levels for each in level.get("patches", ())]
-        texts = [(folder / each[1:]).read_text() if each.startswith("@") else each for each in named]
-        patches = [*_of_keys(role | node, cluster["talosVersion"]), *texts]
-        made = _made(cluster, cluster["endpoint"], node["controlPlane"], patches)
-        yield f"{cluster['clusterName']}-{node['hostname']}.yaml", made
+        patch_entries = [patch for level in levels for patch in level.get("patches", ())]
+        texts = [(folder / patch[1:]).read_text() if patch.startswith("@") else patch for patch in patch_entries]
+        patches = [*_patches_from_keys(role | node, cluster["talosVersion"]), *texts]
+        config = _generate(cluster, cluster["endpoint"], node["controlPlane"], patches)
+        yield f"{cluster['clusterName']}-{node['hostname']}.yaml", config
 
 
-def _of_keys(node: dict[str, Any], version: str) -> Iterator[str]:
+def _patches_from_keys(node: dict[str, Any], version: str) -> Iterator[str]:
     kind = f"metal-installer{'-secureboot' if node.get('machineSpec', {}).get('secureboot') else ''}"
-    image = node.get("talosImageURL", f"factory.talos.dev/{kind}/{_id(node.get('schematic', {'customization': {}}))}")
+    image = node.get(
+        "talosImageURL", f"factory.talos.dev/{kind}/{_schematic_id(node.get('schematic', {'customization': {}}))}"
+    )
     yield _machine(install={"image": f"{image}:{version}", "diskSelector": node["installDiskSelector"]})
     yield _machine(nodeLabels=node.get("nodeLabels", {}))
     if version.startswith("v1.11."):
@@ -63,7 +68,7 @@ def _of_keys(node: dict[str, Any], version: str) -> Iterator[str]:
         yield json.dumps({"apiVersion": "v1alpha1", "kind": "ExtensionServiceConfig", **service})
 
 
-def _made(cluster: dict[str, Any], endpoint: str, control_plane: bool, patches: list[str]) -> str:
+def _generate(cluster: dict[str, Any], endpoint: str, control_plane: bool, patches: list[str]) -> str:
     kind, contract = "controlplane" if control_plane else "worker", f"v1.{cluster['talosVersion'].split('.')[1]}"
     kubernetes = cluster["kubernetesVersion"].removeprefix("v")
     return generate_configuration(
@@ -71,11 +76,11 @@ def _made(cluster: dict[str, Any], endpoint: str, control_plane: bool, patches: 
     )
 
 
-def _filled(file: Path, values: Any) -> str:
-    """Return a patch; in a template `{{ .Node.IP }}` and its like are replaced."""
+def _render_patch(file: Path, values: Any) -> str:
+    """Read a patch. In a template, substitute expressions such as `{{ .Node.IP }}`."""
 
-    def value(found: re.Match[str]) -> str:
-        return str(reduce(lambda above, key: above[key], found[1].lower().split("."), values))
+    def value(match: re.Match[str]) -> str:
+        return str(reduce(lambda parent, key: parent[key], match[1].lower().split("."), values))
 
     return re.sub(r"\{\{ \.(\S+) }}", value, file.read_text()) if file.suffix == ".tpl" else file.read_text()
 
@@ -84,7 +89,7 @@ def _machine(**values: Any) -> str:
     return json.dumps({"machine": values})
 
 
-def _id(schematic: dict[str, Any]) -> str:
+def _schematic_id(schematic: dict[str, Any]) -> str:
     return hashlib.sha256(dump([schematic]).encode()).hexdigest()
 
 

@@ -1,4 +1,4 @@
-# Projects of talhelper, in the form that topf.yaml describes; `cluster` and `nodes` are keys of the talconfig.yaml.
+# talhelper projects, in the format that topf.yaml describes. `cluster` and `nodes` hold keys of talconfig.yaml.
 addresses_by_dhcp:
   cluster: { clusterName: prod, endpoint: "https://10.1.0.11:6443", talosVersion: v1.13.9, kubernetesVersion: v1.33.1 }
   nodes:

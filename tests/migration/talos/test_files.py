@@ -1,4 +1,4 @@
-"""Which machines files describe, and what has to be said of them."""
+"""Finding the nodes in a set of config files and patches."""
 
 from ipaddress import IPv4Address
 
@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.findings import FindingsError
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from talos_stacks.migration.talos import Said, machines_in
-from tests.migration.talos.clusters import SHAPES, bundle, configurations
+from tests.migration.talos.clusters import EXAMPLES, bundle, configurations
 
 TYPES = {
     f"{kind}.yaml": generate_configuration(
@@ -15,40 +15,43 @@ TYPES = {
     )
     for kind in ("controlplane", "worker")
 }
-"""What `talosctl gen config` writes."""
+"""The base configs that `talosctl gen config` writes."""
 PATCH = "machine: {network: {interfaces: [{interface: eth0, addresses: [10.1.0.21/24]}]}}"
-PLANE = Said("cp-1", "controlplane", IPv4Address("10.1.0.11"))
+CONTROL_PLANE = Said("cp-1", "controlplane", IPv4Address("10.1.0.11"))
 
 
-def refused(texts: dict[str, str], *said: Said) -> list[str]:
+def errors(texts: dict[str, str], *nodes: Said) -> list[str]:
     with pytest.raises(FindingsError) as caught:
-        machines_in(texts, said)
-    return [str(each) for each in caught.value.findings]
+        machines_in(texts, nodes)
+    return [str(finding) for finding in caught.value.findings]
 
 
-def test_a_configuration_with_a_host_name_is_a_machine() -> None:
-    texts = {f"{name}.yaml": text for name, text in configurations(SHAPES["addresses_and_a_vip"]).items()}
-    found = [(each.name, str(each.address), each.is_control_plane) for each in machines_in(texts)]
-    assert found == [("cp-1", "10.1.0.11", True), ("cp-2", "10.1.0.12", True), ("worker-1", "10.1.0.21", False)]
+def test_config_with_hostname_is_a_node() -> None:
+    texts = {f"{name}.yaml": text for name, text in configurations(EXAMPLES["addresses_and_a_vip"]).items()}
+    machines = [(machine.name, str(machine.address), machine.is_control_plane) for machine in machines_in(texts)]
+    assert machines == [("cp-1", "10.1.0.11", True), ("cp-2", "10.1.0.12", True), ("worker-1", "10.1.0.21", False)]
 
 
-def test_a_patch_is_of_the_machine_whose_name_its_file_has() -> None:
-    found = machines_in({**TYPES, "w1.patch.yaml": PATCH}, (PLANE, Said("w1", "worker")))
-    assert [(each.name, str(each.address)) for each in found] == [("cp-1", "10.1.0.11"), ("w1", "10.1.0.21")]
-    assert found[1].configuration.machine_type == "worker"
+def test_patch_belongs_to_node_named_by_its_file() -> None:
+    machines = machines_in({**TYPES, "w1.patch.yaml": PATCH}, (CONTROL_PLANE, Said("w1", "worker")))
+    assert [(machine.name, str(machine.address)) for machine in machines] == [
+        ("cp-1", "10.1.0.11"),
+        ("w1", "10.1.0.21"),
+    ]
+    assert machines[1].configuration.machine_type == "worker"
 
 
-def test_what_nobody_says_is_asked_for() -> None:
-    say = "name it: --control-plane NAME=ADDRESS, or --worker NAME=ADDRESS"
-    assert refused(TYPES) == [f"machine configuration: the files name no machine; {say}"]
-    assert refused({**TYPES, "w1.yaml": PATCH}) == [f"w1.yaml: does not say whether w1 is a control plane; {say}"]
+def test_missing_node_details_are_reported() -> None:
+    fix = "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS"
+    assert errors(TYPES) == [f"machine configuration: the files do not identify any node; {fix}"]
+    assert errors({**TYPES, "w1.yaml": PATCH}) == [f"w1.yaml: does not show whether w1 is a control plane node; {fix}"]
     only = {"controlplane.yaml": TYPES["controlplane.yaml"], "w1.yaml": PATCH}
-    assert refused(only, Said("w1", "worker")) == [
-        "w1.yaml: is a patch for w1, and there is no worker.yaml; add what `talosctl gen config` makes for all machines"
-        " of a type"
+    assert errors(only, Said("w1", "worker")) == [
+        "w1.yaml: is a patch for w1, but worker.yaml is missing; add the base config that `talosctl gen config`"
+        " generates for this machine type"
     ]
 
 
-def test_what_is_no_configuration_is_named() -> None:
-    cure = "leave it out if it is neither a machine configuration nor a patch of one"
-    assert refused({"values.yaml": "replicas: 3\n"}) == [f"values.yaml: the document at line 1 has no kind; {cure}"]
+def test_unrelated_yaml_file_is_rejected_by_name() -> None:
+    cure = "omit this file if it is neither a machine config nor a patch"
+    assert errors({"values.yaml": "replicas: 3\n"}) == [f"values.yaml: the document at line 1 has no kind; {cure}"]

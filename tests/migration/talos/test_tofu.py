@@ -1,4 +1,4 @@
-"""The virtual machines in a state of OpenTofu, by their ids. What no state has is to be filled in."""
+"""Adoption of the VMs in an OpenTofu state. Values that the state lacks become blanks."""
 
 import json
 from collections.abc import Mapping
@@ -9,41 +9,41 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from tests.migration.talos.clusters import MACHINES, NAME, SHAPES, VIP_ON_DHCP, Shape, configurations
+from tests.migration.talos.clusters import EXAMPLES, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
 
-TEXTS = configurations(SHAPES["addresses_and_a_vip"])
+TEXTS = configurations(EXAMPLES["addresses_and_a_vip"])
 _ID = "6f2c1d7e-5b0a-4c3e-9a41-{}{:011}"
 Resources = dict[str, list[dict[str, Any]]]
 
 
-def identity(kind: str, name: str) -> str:
-    """Return the id of something that a machine has, another one for each kind."""
+def resource_id(kind: str, name: str) -> str:
+    """Return a distinct ID for each kind of resource of each node."""
     return _ID.format(kind, list(MACHINES).index(name))
 
 
 def imported(
     resources: Resources, tmp_path: Path, capsys: pytest.CaptureFixture[str], texts: Mapping[str, str] = TEXTS
 ) -> dict[str, Any]:
-    """Import a state with these resources by type; return what is said, with the topology as ``cluster``."""
+    """Import a state with these resources. Return the JSON output, with the parsed topology as ``cluster``."""
     applied = [{"node": MACHINES[name][0], "machine_configuration": text} for name, text in texts.items()]
     state = [
-        {"type": kind, "name": "this", "instances": [{"attributes": each} for each in several]}
-        for kind, several in {**resources, "talos_machine_configuration_apply": applied}.items()
+        {"type": kind, "name": "this", "instances": [{"attributes": attributes} for attributes in instances]}
+        for kind, instances in {**resources, "talos_machine_configuration_apply": applied}.items()
     ]
     (tmp_path / "state.json").write_text(json.dumps({"version": 4, "resources": state}))
-    asked = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt", "--output", "json"]
-    code = main(asked)
-    said = capsys.readouterr()
-    assert code == 2, said.err
-    found: dict[str, Any] = json.loads(said.out)
-    changes = {change["path"] for node in found["differences"] for change in node["changes"]}
-    # These machines say which disk they have by its serial number, and the platform's patch by its place.
+    arguments = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt", "--output", "json"]
+    code = main(arguments)
+    output = capsys.readouterr()
+    assert code == 2, output.err
+    result: dict[str, Any] = json.loads(output.out)
+    changes = {change["path"] for node in result["differences"] for change in node["changes"]}
+    # The configs select the disk by serial number, and the platform's patch selects it by path.
     assert changes <= {"machine.install.disk", "machine.install.diskSelector.serial"}
-    cluster = yaml.safe_load(found["files"]["Pulumi.imported.yaml"])["config"]["talos-stacks:cluster"]
-    return {**found, "cluster": cluster, "nodes": {node["name"]: node for node in cluster["nodes"]}}
+    cluster = yaml.safe_load(result["files"]["Pulumi.imported.yaml"])["config"]["talos-stacks:cluster"]
+    return {**result, "cluster": cluster, "nodes": {node["name"]: node for node in cluster["nodes"]}}
 
 
-def test_virtual_machines_of_proxmox(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_proxmox_vms_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     vms = [
         {
             "vm_id": 500 + number,
@@ -57,21 +57,21 @@ def test_virtual_machines_of_proxmox(tmp_path: Path, capsys: pytest.CaptureFixtu
         }
         for number, name in enumerate(TEXTS)
     ]
-    found = imported({"proxmox_virtual_environment_vm": vms}, tmp_path, capsys)
+    result = imported({"proxmox_virtual_environment_vm": vms}, tmp_path, capsys)
     expected = {"kind": "proxmox", "endpoint": None, "host": "pve1", "datastore": "ceph", "bridge": "vmbr1", "vlan": 20}
-    assert found["cluster"]["platform"] == expected and found["blanks"] == ["platform.endpoint"]
-    assert [(node["vmId"], node["adopt"], node.get("host")) for node in found["nodes"].values()] == [
+    assert result["cluster"]["platform"] == expected and result["blanks"] == ["platform.endpoint"]
+    assert [(node["vmId"], node["adopt"], node.get("host")) for node in result["nodes"].values()] == [
         (500, True, None),
         (501, True, None),
         (502, True, "pve2"),
     ]
 
 
-def test_servers_of_openstack(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_openstack_servers_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     network, subnet, volume = (_ID.format(kind, 0) for kind in "789")
     servers = [
         {
-            "id": identity("1", name),
+            "id": resource_id("1", name),
             "name": name,
             "region": "RegionOne",
             "availability_zone": "nova",
@@ -84,7 +84,7 @@ def test_servers_of_openstack(tmp_path: Path, capsys: pytest.CaptureFixture[str]
     ]
     ports: list[dict[str, Any]] = [
         {
-            "id": identity("2", name),
+            "id": resource_id("2", name),
             "network_id": network,
             "all_fixed_ips": [address],
             "fixed_ip": [{"subnet_id": subnet, "ip_address": address}],
@@ -97,10 +97,10 @@ def test_servers_of_openstack(tmp_path: Path, capsys: pytest.CaptureFixture[str]
     resources: Resources = {
         "openstack_compute_instance_v2": servers,
         "openstack_networking_port_v2": ports,
-        "openstack_compute_volume_attach_v2": [{"instance_id": identity("1", "worker-1"), "volume_id": volume}],
+        "openstack_compute_volume_attach_v2": [{"instance_id": resource_id("1", "worker-1"), "volume_id": volume}],
     }
-    found = imported(resources, tmp_path, capsys, configurations(VIP_ON_DHCP))
-    assert found["cluster"]["platform"] == {
+    result = imported(resources, tmp_path, capsys, configurations(VIP_ON_DHCP))
+    assert result["cluster"]["platform"] == {
         "kind": "openstack",
         "authUrl": None,
         "region": "RegionOne",
@@ -108,32 +108,33 @@ def test_servers_of_openstack(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         "network": {"id": network, "subnet": subnet},
         "vipPort": vip["id"],
     }
-    assert found["cluster"]["network"]["vip"] == "10.1.0.10"
-    assert {name: (node["adopt"], node["port"]) for name, node in found["nodes"].items()} == {
-        "cp-1": (identity("1", "cp-1"), identity("2", "cp-1")),
-        "cp-2": (identity("1", "cp-2"), None),
-        "worker-1": (identity("1", "worker-1"), identity("2", "worker-1")),
+    assert result["cluster"]["network"]["vip"] == "10.1.0.10"
+    assert {name: (node["adopt"], node["port"]) for name, node in result["nodes"].items()} == {
+        "cp-1": (resource_id("1", "cp-1"), resource_id("2", "cp-1")),
+        "cp-2": (resource_id("1", "cp-2"), None),
+        "worker-1": (resource_id("1", "worker-1"), resource_id("2", "worker-1")),
     }
-    assert found["nodes"]["worker-1"]["bootVolume"] == {"size": 40}
-    of_platform = ["platform.authUrl", "platform.applicationCredential"]
-    assert found["blanks"] == ["network.gateway", *of_platform, "nodes[1].port", "nodes[2].volumes"]
-    file = found["files"]["Pulumi.imported.yaml"]
-    assert f"openstack port list --server {identity('1', 'cp-2')}" in file and f"as adopt, its id: {volume}" in file
+    assert result["nodes"]["worker-1"]["bootVolume"] == {"size": 40}
+    platform_blanks = ["platform.authUrl", "platform.applicationCredential"]
+    assert result["blanks"] == ["network.gateway", *platform_blanks, "nodes[1].port", "nodes[2].volumes"]
+    file = result["files"]["Pulumi.imported.yaml"]
+    assert f"openstack port list --server {resource_id('1', 'cp-2')}" in file
+    assert f"with its id as `adopt`: {volume}" in file
 
 
-def test_instances_of_scaleway(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_scaleway_instances_are_adopted(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     project, network = (_ID.format(kind, 0) for kind in "78")
     servers = [
         {
-            "id": f"fr-par-1/{identity('1', name)}",
+            "id": f"fr-par-1/{resource_id('1', name)}",
             "name": name,
             "type": "PRO2-XS",
             "zone": "fr-par-1",
             "project_id": project,
             "root_volume": [{"size_in_gb": 20, "volume_type": "sbs_volume"}],
             "additional_volume_ids": [],
-            "private_network": [{"pn_id": f"fr-par/{network}", "pnic_id": f"fr-par-1/{identity('2', name)}"}],
-            "private_ips": [{"id": identity("3", name), "address": address}],
+            "private_network": [{"pn_id": f"fr-par/{network}", "pnic_id": f"fr-par-1/{resource_id('2', name)}"}],
+            "private_ips": [{"id": resource_id("3", name), "address": address}],
         }
         for name, (address, _) in MACHINES.items()
     ]
@@ -141,32 +142,32 @@ def test_instances_of_scaleway(tmp_path: Path, capsys: pytest.CaptureFixture[str
         "scaleway_instance_server": servers,
         "scaleway_vpc_public_gateway_ip": [{"address": "203.0.113.10"}],
     }
-    found = imported(resources, tmp_path, capsys, configurations(Shape(own=(NAME,))))
-    assert found["cluster"]["platform"] == {
+    result = imported(resources, tmp_path, capsys, configurations(ExampleCluster(own=(NAME,))))
+    assert result["cluster"]["platform"] == {
         "kind": "scaleway",
         "project": project,
         "zone": "fr-par-1",
         "privateNetwork": network,
         "gateway": {"address": "203.0.113.10"},
     }
-    assert found["blanks"] == []
-    for name, node in found["nodes"].items():
+    assert result["blanks"] == []
+    for name, node in result["nodes"].items():
         assert node["adopt"] == {
-            "id": identity("1", name),
-            "privateNic": identity("2", name),
-            "address": identity("3", name),
+            "id": resource_id("1", name),
+            "privateNic": resource_id("2", name),
+            "address": resource_id("3", name),
         }
 
 
-def test_a_state_without_the_machines_is_said(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_state_without_matching_vms_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     applied = [{"attributes": {"node": "10.1.0.11", "machine_configuration": TEXTS["cp-1"]}}]
     resources = [{"type": "talos_machine_configuration_apply", "name": "this", "instances": applied}]
     (tmp_path / "state.json").write_text(json.dumps({"resources": resources}))
-    asked = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt"]
-    assert main(asked) == 1
+    arguments = ["import", "tofu", str(tmp_path / "state.json"), "--name", "imported", "--adopt"]
+    assert main(arguments) == 1
     assert "has none of openstack_compute_instance_v2, " in capsys.readouterr().err
     other = {"name": "bastion", "access_ip_v4": "10.1.0.9"}
     resources.append({"type": "openstack_compute_instance_v2", "name": "bastion", "instances": [{"attributes": other}]})
     (tmp_path / "state.json").write_text(json.dumps({"resources": resources}))
-    assert main(asked) == 1
+    assert main(arguments) == 1
     assert "no openstack_compute_instance_v2 with the name or address of cp-1" in capsys.readouterr().err

@@ -1,5 +1,5 @@
-# Projects of topf. Each is the first one with more: `cluster` and `nodes` are keys of its topf.yaml, `files` lie beside that (null: is not there).
-# `options` are for the import. The stack file `has` some keys, and checks are `waived` besides the usual ones. A secret has "hush" in it.
+# topf projects. Each one extends the first. `cluster` and `nodes` hold keys of topf.yaml, and `files` the other files (null removes one).
+# `options` are import flags. `has` lists expected stack file keys, and `waived` additional expected waivers. Secrets contain "hush".
 addresses_by_dhcp:
   cluster: { clusterName: prod, clusterEndpoint: "https://10.1.0.11:6443", talosVersion: 1.13.9, kubernetesVersion: 1.33.1 }
   nodes:

@@ -1,4 +1,4 @@
-"""The benchmark runs and writes its tables; how fast anything is, no test says."""
+"""The benchmarks run and write their tables. No test asserts on speed."""
 
 import subprocess
 import sys
@@ -6,39 +6,59 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.pulumi_cli import language_host
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
-from tools.bench import topologies
+from tools.bench import render_report, topologies
 from tools.bench.chain import Chain, chain, upgrading
-from tools.bench.day_two import Look, Upgrade
 from tools.bench.day_two_report import section, write
+from tools.bench.day_two_results import StatusResult, UpgradeResult
 from tools.bench.measurements import Measurement, Previews
-from tools.bench.processes import Cost, Use
+from tools.bench.processes import Cost, Use, classify
 from tools.bench.report import goals
+
+PROSE = "# Performance\n\nHandwritten text.\n"
 
 
 @pytest.mark.exhaustive
-def test_a_quick_benchmark_writes_its_tables(tmp_path: Path) -> None:
-    output = tmp_path / "benchmarks.md"
-    output.write_text("# Benchmarks\n\nWhat a person wrote.\n")
+def test_quick_benchmark_writes_tables(tmp_path: Path) -> None:
+    output = tmp_path / "performance.md"
+    output.write_text(PROSE)
     command = [sys.executable, "-m", "tools.bench", "--nodes", "5", "--quick", "--output", str(output)]
-    ended = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=300, check=False)
-    assert ended.returncode == 0, ended.stdout + ended.stderr
+    result = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=300, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
     text = output.read_text()
-    assert text.startswith("# Benchmarks\n\nWhat a person wrote.\n")
+    assert text.startswith(PROSE)
     assert "| nodes | resources | stack | preview |" in text
-    assert "| 5 | 38, 23 custom | new |" in text and "| 5 | 38, 23 custom | living |" in text
-    assert "| nodes | up | chain: installing |" in text
+    assert "| 5 | 38, 23 custom | new |" in text and "| 5 | 38, 23 custom | deployed |" in text
+    assert "| nodes | up | critical path: install |" in text
+
+
+@pytest.mark.parametrize(
+    ("command_line", "kind"),
+    [
+        ("/tools/pulumi --cwd /project preview", "engine"),
+        (f"python -P {language_host.__file__} 127.0.0.1:4000", "program"),
+        ("python -u /talos_stacks/pulumi_cli/pulumi-language-python-exec.py", "program"),
+        ("python -P -m talos_stacks.lifecycle.provider 127.0.0.1:4000", "lifecycle provider"),
+        ("python -P -m talos_stacks.simulator.fake_providers talos", "plugin"),
+        ("python -P -m talos_stacks.simulator.simulation bench", "simulator"),
+        ("/tools/etcd --name cp-1", "etcd"),
+        ("git status", None),
+    ],
+)
+def test_process_is_classified_by_command_line(command_line: str, kind: str | None) -> None:
+    assert classify(command_line) == kind
 
 
 @pytest.mark.parametrize("nodes", [5, 13, 50, 200, 254])
-def test_the_generated_topologies_have_no_faults(nodes: int) -> None:
+def test_generated_topologies_are_valid(nodes: int) -> None:
     topology = load(topologies.cluster(nodes))
     assert len(topology.nodes) == nodes
     assert len(topology.controlplanes) == (3 if nodes < 50 else 5)
 
 
-def test_the_chain_counts_waits_of_machines_side_by_side_once() -> None:
+def test_critical_path_counts_parallel_machines_once() -> None:
     events = [
         ("a", "configuration", 10.0),
         ("b", "configuration", 30.0),
@@ -48,32 +68,32 @@ def test_the_chain_counts_waits_of_machines_side_by_side_once() -> None:
         ("b", "etcd-voting", 115.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
-    found = chain(entries, speed=10.0)
-    assert (found.installing, found.joining, found.seconds) == (6.0, 2.0, 8.0)
+    path = chain(entries, speed=10.0)
+    assert (path.installing, path.joining, path.seconds) == (6.0, 2.0, 8.0)
 
 
-def measured(nodes: int, *, new: float, living: float, up: float) -> Measurement:
-    """What took so many times its floor."""
+def measured(nodes: int, *, new: float, deployed: float, up: float) -> Measurement:
+    """Return a measurement with the given ratios to the floor."""
 
     def previews(ratio: float) -> Previews:
         cost = Cost(ratio, {"engine": Use(1.0, 186.0), "program": Use(1.0, 141.0)})
         return Previews([cost], [Cost(1.0, {})], [Cost(1.0, {})])
 
     none = Cost(0.0, {})
-    return Measurement(nodes, 0, 0, previews(new), previews(living), Cost(up, {}), none, Chain(0.5, 0.5))
+    return Measurement(nodes, 0, 0, previews(new), previews(deployed), Cost(up, {}), none, Chain(0.5, 0.5))
 
 
-def test_the_goals_are_judged_by_what_was_measured() -> None:
-    found = [measured(50, new=9, living=9, up=1.17), measured(200, new=1.32, living=1.53, up=9)]
-    assert [(said, reached) for _, said, reached in goals(found)] == [
-        ("1.32 (new), 1.53 (living)", "no"),
-        ("186 MB, the engine", "yes"),
+def test_goals_are_compared_with_measurements() -> None:
+    measurements = [measured(50, new=9, deployed=9, up=1.17), measured(200, new=1.32, deployed=1.53, up=9)]
+    assert [(value, verdict) for _, value, verdict in goals(measurements)] == [
+        ("1.32 (new), 1.53 (deployed)", "no"),
+        ("186 MB (engine)", "yes"),
         ("1.17", "yes"),
     ]
-    assert list(goals([measured(5, new=1, living=1, up=1)])) == []
+    assert list(goals([measured(5, new=1, deployed=1, up=1)])) == []
 
 
-def test_an_upgrade_is_held_against_the_longest_chain_of_machines_that_followed_each_other() -> None:
+def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:
     events = [
         ("a", "installed", 40.0),  # after 30 s of installing
         ("a", "reboot", 41.0),
@@ -85,16 +105,25 @@ def test_an_upgrade_is_held_against_the_longest_chain_of_machines_that_followed_
         ("c", "kubelet-joined", 160.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
-    assert upgrading(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the pull, a and c"
+    assert upgrading(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the image pull, then a, then c"
 
 
-def test_figures_of_a_busy_machine_say_so_and_replace_those_before(tmp_path: Path) -> None:
-    upgrade, look = Upgrade(50, 120.0, 100.0, 20), Look(200, 2.5)
-    assert "load average 3.0.\n" in section(upgrade, look, 3.0, 2)
-    assert "load average 9.0, which is **too busy to judge the goals by**.\n" in section(upgrade, look, 9.0, 2)
-    document = tmp_path / "benchmarks.md"
-    document.write_text("# Benchmarks\n\nWhat a person wrote.\n")
-    write(upgrade, look, document)
-    write(Upgrade(50, 110.0, 100.0, 20), look, document)
+def test_day_two_section_notes_high_load_and_is_replaced(tmp_path: Path) -> None:
+    upgrade, status = UpgradeResult(50, 120.0, 100.0, 20), StatusResult(200, 2.5)
+    assert "load average 3.0.\n" in section(upgrade, status, 3.0, 2)
+    assert "load average 9.0, which is **too high for reliable results**.\n" in section(upgrade, status, 9.0, 2)
+    document = tmp_path / "performance.md"
+    document.write_text(PROSE)
+    write(upgrade, status, document)
+    write(UpgradeResult(50, 110.0, 100.0, 20), status, document)
     text = document.read_text()
-    assert text.startswith("# Benchmarks\n\nWhat a person wrote.\n") and "**1.20**" not in text and "**1.10**" in text
+    assert text.startswith(PROSE) and "**1.20**" not in text and "**1.10**" in text
+
+
+def test_rendering_section_is_replaced_and_prose_is_kept(tmp_path: Path) -> None:
+    document = tmp_path / "performance.md"
+    document.write_text(f"{PROSE}{render_report.BEGIN}\nold table\n{render_report.END}\n{PROSE}")
+    render_report.write([render_report.Result(10, {"render patches": 0.02}, 0.1, 50, 60)], document)
+    text = document.read_text()
+    assert text.startswith(PROSE) and text.endswith(PROSE)
+    assert "| render patches | 2.00 | 1.1 |" in text and "old table" not in text

@@ -12,7 +12,7 @@ from tools.bench import snapshot
 @pytest.mark.skipif(not find_program("talosctl"), reason="talosctl is not installed")
 def test_benchmark_compares_both_programs(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(Path(find_program("talosctl")).parent), prepend=os.pathsep)
-    output = tmp_path / "benchmarks.md"
+    output = tmp_path / "performance.md"
     assert snapshot.main(["--megabytes", "1", "--rounds", "1", "--output", str(output)]) == 0
     text = output.read_text()
     assert "1 MB from the benchmark's server" in text
@@ -21,5 +21,5 @@ def test_benchmark_compares_both_programs(tmp_path, monkeypatch):
 
 def test_benchmark_is_skipped_without_talosctl(monkeypatch, tmp_path, capsys):
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert snapshot.main(["--output", str(tmp_path / "benchmarks.md")]) == 0
+    assert snapshot.main(["--output", str(tmp_path / "performance.md")]) == 0
     assert "talosctl is not on PATH" in capsys.readouterr().out and not list(tmp_path.iterdir())

@@ -1,4 +1,7 @@
-"""Whether a kubeadm cluster can begin to move to Talos: one function of what was handed in, and its findings."""
+"""Preflight checks that decide whether a kubeadm cluster is ready to migrate to Talos.
+
+``preflight`` is a pure function of the provided objects. ``CHECKS`` lists the checks by id.
+"""
 
 from talos_stacks.migration.kubeadm.preflight.checks import CHECKS, LISTS, foreseen, preflight
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Plan

@@ -1,4 +1,4 @@
-"""What runs in the cluster and will not on Talos: paths of the machine, probes without an identity, full budgets."""
+"""Check for workloads that break on Talos or block a drain: host paths, anonymous probes, disruption budgets."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -9,129 +9,128 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Workload, name_of, place_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, stops, unknown
 
-_HERE = (
-    *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni", "/etc/kubernetes"),  # noqa: S108 - only named
+_AVAILABLE = (
+    *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni", "/etc/kubernetes"),  # noqa: S108 - not opened
     *("/lib/modules", "/usr/lib/modules", "/etc/ssl", "/etc/pki", "/etc/ca-certificates", "/usr/share/ca-certificates"),
     *("/usr/local/share/ca-certificates", "/etc/os-release", "/etc/hosts", "/etc/resolv.conf", "/etc/machine-id"),
 )
-"""What a Talos machine has, or lets a pod make (its Dockerfile, and the overlays in its constants)."""
+"""Paths that exist on Talos or that a pod can create. The source is Talos's Dockerfile and its overlay constants."""
 _PLUGINS = "/usr/libexec/kubernetes"
-"""What it has up to 1.13."""
+"""A path that exists up to Talos 1.13."""
 _MISSING = (
     *("/etc/kubernetes/pki", "/etc/kubernetes/admin.conf", "/etc/kubernetes/kubelet.conf"),
     *("/etc/kubernetes/controller-manager.conf", "/etc/kubernetes/scheduler.conf"),
     *("/var/lib/docker", "/run/docker.sock", "/run/docker", "/run/dockershim.sock", "/run/crio"),
     *("/run/systemd", "/run/dbus", "/run/log/journal", "/var/log/journal", "/var/log/syslog"),
 )
-"""What a machine of kubeadm's has there, and none of Talos."""
+"""Paths under those directories that exist on a kubeadm machine but not on Talos."""
 _WORKLOADS = "DaemonSet"
-_ASKS_HEALTH = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
-_IDENTITY = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
+_HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
+_CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 _PORT = 6443
 
 
 def host_paths(cluster: Cluster) -> Iterator[Problem]:
-    """Find add-ons that mount what Talos has not."""
+    """Find workloads that mount a host path that does not exist on Talos."""
     if not cluster.knows(_WORKLOADS):
-        cure = "hand in what `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml` prints, or --kubeconfig"
-        yield unknown(INPUT, "no add-ons were handed in", cure)
-    here = _HERE if cluster.plan.talos.contract.after(13) else (*_HERE, _PLUGINS)
-    for each in cluster.workloads:
-        for volume in each.pod.get("volumes") or ():
+        cure = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
+        yield unknown(INPUT, "no workloads were provided", cure)
+    available = _AVAILABLE if cluster.plan.talos.contract.after(13) else (*_AVAILABLE, _PLUGINS)
+    for workload in cluster.workloads:
+        for volume in workload.pod.get("volumes") or ():
             path = str((volume.get("hostPath") or {}).get("path", ""))
-            if path and not _is_there(path, here):
-                message = f"mounts {show(path)} of the machine, which Talos has not"
-                cure = "give it what it needs as a Secret, a ConfigMap or a volume, or keep it away from Talos's nodes"
-                yield stops(place_of(each.read, "volumes", str(volume.get("name"))), message, cure, name_of(each.read))
+            if path and not _exists_on_talos(path, available):
+                message = f"mounts the host path {show(path)}, which does not exist on Talos"
+                cure = "use a Secret, ConfigMap or volume instead, or keep the workload off the Talos nodes"
+                location = place_of(workload.read, "volumes", str(volume.get("name")))
+                yield stops(location, message, cure, name_of(workload.read))
 
 
-def _is_there(path: str, here: tuple[str, ...]) -> bool:
+def _exists_on_talos(path: str, available: tuple[str, ...]) -> bool:
     path = re.sub(r"^/var/run(?=/|$)", "/run", path.rstrip("/"))
-    return not path or (_is_below(path, here) and not _is_below(path, _MISSING))
+    return not path or (_is_below(path, available) and not _is_below(path, _MISSING))
 
 
-def _is_below(path: str, places: tuple[str, ...]) -> bool:
-    return any(f"{path}/".startswith(f"{place}/") for place in places)
+def _is_below(path: str, parents: tuple[str, ...]) -> bool:
+    return any(f"{path}/".startswith(f"{parent}/") for parent in parents)
 
 
 def probes(cluster: Cluster) -> Iterator[Problem]:
-    """Find pods that ask an API server how it is without saying who they are."""
-    if _is_decided(cluster):
+    """Find pods that call an API server's health endpoints without credentials."""
+    if _sets_anonymous_auth(cluster):
         return
-    for each in cluster.workloads:
-        for container in each.containers:
-            if _asks_as_nobody(container):
-                place = place_of(each.read, "containers", str(container.get("name")))
-                message = "asks an API server for its health without an identity, which Talos's refuse"
-                cure = "let it ask with the token of kube-system/health-probe, which --write makes"
-                yield stops(place, message, cure, name_of(each.read))
+    for workload in cluster.workloads:
+        for container in workload.containers:
+            if _probes_anonymously(container):
+                location = place_of(workload.read, "containers", str(container.get("name")))
+                message = "checks an API server's health anonymously, which Talos rejects"
+                cure = "authenticate as the ServiceAccount kube-system/health-probe, which --write generates"
+                yield stops(location, message, cure, name_of(workload.read))
 
 
 def endpoint_health(cluster: Cluster) -> Iterator[Problem]:
-    """Say that nobody can see from here how a load balancer finds out which API servers live."""
-    given = cluster.configuration
-    if given.endpoint and not _is_decided(cluster) and not cluster.other_pods:
-        message = f"how {show(given.endpoint)} checks the API servers is not in the cluster"
-        cure = "see that it only opens a TCP connection (an HTTPS check is refused by Talos), and waive this"
-        yield unknown(given.place("controlPlaneEndpoint"), message, cure)
+    """Report that the load balancer's health check cannot be inspected from inside the cluster."""
+    config = cluster.configuration
+    if config.endpoint and not _sets_anonymous_auth(cluster) and not cluster.other_pods:
+        message = f"cannot determine how {show(config.endpoint)} checks the health of the API servers"
+        cure = "make sure that it uses a TCP check (Talos rejects anonymous HTTPS checks), then waive this"
+        yield unknown(config.place("controlPlaneEndpoint"), message, cure)
 
 
-def _is_decided(cluster: Cluster) -> bool:
-    """Whether somebody has said if API servers answer strangers: Talos's get the same argument, and do the same."""
+def _sets_anonymous_auth(cluster: Cluster) -> bool:
+    """Return whether --anonymous-auth is set. Talos then gets the same flag and behaves the same."""
     return "anonymous-auth" in cluster.arguments("apiServer")
 
 
-def _asks_as_nobody(container: Mapping[str, Any]) -> bool:
+def _probes_anonymously(container: Mapping[str, Any]) -> bool:
     for name in _PROBES:
-        asked = (container.get(name) or {}).get("httpGet") or {}
-        if str(asked.get("port")) == str(_PORT) and not asked.get("httpHeaders"):
+        http_get = (container.get(name) or {}).get("httpGet") or {}
+        if str(http_get.get("port")) == str(_PORT) and not http_get.get("httpHeaders"):
             return True
     words = [str(word) for key in ("command", "args") for word in container.get(key) or ()]
-    words += [str(each.get("value", "")) for each in container.get("env") or ()]
+    words += [str(variable.get("value", "")) for variable in container.get("env") or ()]
     for name in _PROBES:
         words += map(str, ((container.get(name) or {}).get("exec") or {}).get("command") or ())
     text = " ".join(words)
-    return bool(_ASKS_HEALTH.search(text)) and not _IDENTITY.search(text)
+    return bool(_HEALTH_URL.search(text)) and not _CREDENTIALS.search(text)
 
 
 def budgets(cluster: Cluster) -> Iterator[Problem]:
-    """Find disruption budgets that let no pod go, so that no drain ends."""
+    """Find PodDisruptionBudgets that allow no eviction, which would block a drain forever."""
     if not cluster.knows("PodDisruptionBudget"):
-        cure = "hand in what `kubectl get pdb -A -o yaml` prints, or --kubeconfig; waive it where there is none"
-        yield unknown(INPUT, "no disruption budgets were handed in", cure)
-    for each in cluster.all("PodDisruptionBudget"):
-        why = _allows_nothing(cluster, each)
+        cure = "pass the output of `kubectl get pdb -A -o yaml`, or --kubeconfig; waive this if there are none"
+        yield unknown(INPUT, "no PodDisruptionBudgets were provided", cure)
+    for budget in cluster.all("PodDisruptionBudget"):
+        why = _blocking_reason(cluster, budget)
         if why:
-            cure = "let it allow one, or give the application one replica more"
-            if _would_allow(each):
-                cure = "wait until all its pods are healthy, or see why they are not"
-            yield stops(place_of(each), f"lets no pod go: {why}", cure, name_of(each))
+            cure = "allow one disruption, or add a replica"
+            if _allows_eviction_when_healthy(budget):
+                cure = "wait until all its pods are healthy, or fix those that are not"
+            yield stops(place_of(budget), f"allows no eviction: {why}", cure, name_of(budget))
 
 
-def _would_allow(budget: Object) -> bool:
-    """Whether a living budget lets a pod go once all are healthy."""
+def _allows_eviction_when_healthy(budget: Object) -> bool:
+    """Return whether a budget's status shows that it allows an eviction once all pods are healthy."""
     status = budget.value.get("status") or {}
     return int(status.get("expectedPods", 0)) > int(status.get("desiredHealthy", 0))
 
 
-def _allows_nothing(cluster: Cluster, budget: Object) -> str:
-    """Return why; what a living budget counts is better than what it asks for."""
+def _blocking_reason(cluster: Cluster, budget: Object) -> str:
+    """Return why a budget allows no eviction, or "" if it allows one. Its status takes precedence over its spec."""
     spec, status = budget.value.get("spec") or {}, budget.value.get("status") or {}
     if "expectedPods" in status:
         if status.get("disruptionsAllowed") or not status["expectedPods"]:
             return ""
-        return (
-            f"{status.get('currentHealthy', 0)} of its pods are healthy and {status.get('desiredHealthy', 0)} must be"
-        )
-    most, least = spec.get("maxUnavailable"), spec.get("minAvailable")
-    if str(most) in ("0", "0%"):
-        return f"maxUnavailable is {most}"
-    if str(least) == "100%":
-        return f"minAvailable is {least}"
-    replicas = sum(_replicas(each) for each in cluster.workloads if _selects(budget, each))
-    if str(least).isdecimal() and 0 < replicas <= int(str(least)):
-        return f"minAvailable is {least}, and there are no more replicas"
+        return f"healthy pods: {status.get('currentHealthy', 0)}, required: {status.get('desiredHealthy', 0)}"
+    max_unavailable, min_available = spec.get("maxUnavailable"), spec.get("minAvailable")
+    if str(max_unavailable) in ("0", "0%"):
+        return f"maxUnavailable is {max_unavailable}"
+    if str(min_available) == "100%":
+        return f"minAvailable is {min_available}"
+    replicas = sum(_replicas(workload) for workload in cluster.workloads if _selects(budget, workload))
+    if str(min_available).isdecimal() and 0 < replicas <= int(str(min_available)):
+        return f"minAvailable is {min_available}, and there is no spare replica"
     return ""
 
 
@@ -141,5 +140,5 @@ def _replicas(workload: Workload) -> int:
 
 def _selects(budget: Object, workload: Workload) -> bool:
     selector = ((budget.value.get("spec") or {}).get("selector") or {}).get("matchLabels") or {}
-    spaces = [(each.value.get("metadata") or {}).get("namespace") for each in (budget, workload.read)]
-    return bool(selector) and spaces[0] == spaces[1] and selector.items() <= workload.labels.items()
+    namespaces = [(item.value.get("metadata") or {}).get("namespace") for item in (budget, workload.read)]
+    return bool(selector) and namespaces[0] == namespaces[1] and selector.items() <= workload.labels.items()

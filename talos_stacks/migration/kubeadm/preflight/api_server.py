@@ -1,11 +1,11 @@
-"""kubeadm's API servers, as Talos's machines will need them: their certificates, and what they encrypt."""
+"""Check that Talos nodes can use the kubeadm API servers: certificate SANs and encryption at rest."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from cryptography import x509
 
-from talos_stacks.findings import Place
+from talos_stacks.findings import Place, join_names
 from talos_stacks.migration.kubeadm import encryption
 from talos_stacks.migration.kubeadm.conversion_report import Transcript
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE
@@ -13,77 +13,75 @@ from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Machine
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, stops, unknown
 
 _LOCAL = ("127.0.0.1", "localhost")
-_OWN_NAME = "kubernetes.default.svc"
-"""What each certificate of an API server has, and no other."""
-_RENEW = (
-    "add both to apiServer.certSANs of the ConfigMap kubeadm-config; then on each control plane move"
-    " pki/apiserver.crt and .key away, run `kubeadm init phase certs apiserver --config` with it, and restart the pod"
+_API_SERVER_SAN = "kubernetes.default.svc"
+"""A SAN that only API server certificates have."""
+_RENEW_HINT = (
+    "add both to apiServer.certSANs in the ConfigMap kubeadm-config; then, on each control plane node, move away"
+    " pki/apiserver.crt and .key, run `kubeadm init phase certs apiserver --config` with it, and restart the pod"
 )
-_SHOW = "hand in the file /etc/kubernetes/pki/apiserver.crt of it"
+_PROVIDE_HINT = "pass /etc/kubernetes/pki/apiserver.crt from each of these nodes"
 
 
 @dataclass(frozen=True)
 class _Certificate:
-    """The names and addresses of one, and where it is from."""
+    """The SANs of a certificate, and its location in the input."""
 
     place: Place
     names: frozenset[str]
 
     @property
     def missing(self) -> str:
-        return " and ".join(name for name in _LOCAL if name not in self.names)
+        return join_names(name for name in _LOCAL if name not in self.names)
 
 
 def certificates(cluster: Cluster) -> Iterator[Problem]:
-    """Find API servers that KubePrism cannot be trusted to reach: each node asks at its own 127.0.0.1 or localhost."""
-    found = list(_read(cluster))
-    for each in found:
-        if each.missing:
-            yield stops(
-                each.place, f"the API server's certificate has no {each.missing}", _RENEW, _owner(cluster, each)
-            )
-    shown = frozenset[str]().union(*(each.names for each in found))
-    unseen = [each for each in cluster.control_planes if not {each.name, each.address} & shown]
-    if not unseen and found:
-        return
-    yield _by_configuration(cluster, unseen)
+    """Find API server certificates that fail through KubePrism, which nodes reach at 127.0.0.1 or localhost."""
+    provided = list(_parse_certificates(cluster))
+    for certificate in provided:
+        if certificate.missing:
+            message = f"the API server's certificate lacks {certificate.missing}"
+            yield stops(certificate.place, message, _RENEW_HINT, _owner(cluster, certificate))
+    names = frozenset[str]().union(*(certificate.names for certificate in provided))
+    unchecked = [machine for machine in cluster.control_planes if not {machine.name, machine.address} & names]
+    if unchecked or not provided:
+        yield _check_cert_sans(cluster, unchecked)
 
 
-def _by_configuration(cluster: Cluster, unseen: list[Machine]) -> Problem:
-    """Go by the names that are to be in certificates: without them there, kubeadm has made none with them."""
-    given = cluster.configuration
-    place, of_whom = given.place("apiServer", "certSANs"), ", ".join(map(str, unseen)) or "the control planes"
-    missing = " and ".join(name for name in _LOCAL if name not in given.cert_sans)
+def _check_cert_sans(cluster: Cluster, unchecked: list[Machine]) -> Problem:
+    """Fall back on ``certSANs``. kubeadm adds the local names to a certificate only if they are listed there."""
+    config = cluster.configuration
+    location, owners = config.place("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"
+    missing = join_names(name for name in _LOCAL if name not in config.cert_sans)
     if missing:
-        return stops(place, f"has no {missing}, so that the certificate of {of_whom} has none either", _RENEW)
-    message = f"has 127.0.0.1 and localhost, but the certificate of {of_whom} may be older"
-    return unknown(place, message, _SHOW)
+        return stops(location, f"lacks {missing}, and so does the certificate of {owners}", _RENEW_HINT)
+    message = f"includes 127.0.0.1 and localhost, but the certificate of {owners} may predate them"
+    return unknown(location, message, _PROVIDE_HINT)
 
 
-def _read(cluster: Cluster) -> Iterator[_Certificate]:
-    """Yield the API servers' own among what was handed in, and what machines say."""
-    texts = [(each.place(), str(each.value["text"])) for each in cluster.all(CERTIFICATE)]
+def _parse_certificates(cluster: Cluster) -> Iterator[_Certificate]:
+    """Yield the API server certificates among the provided files and the node evidence."""
+    texts = [(item.place(), str(item.value["text"])) for item in cluster.all(CERTIFICATE)]
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)
         if evidence and evidence.value.get("certificate"):
             texts.append((evidence.place("certificate"), str(evidence.value["certificate"])))
-    for place, text in texts:
+    for location, text in texts:
         try:
-            found = x509.load_pem_x509_certificate(text.encode())
-            names = found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+            parsed = x509.load_pem_x509_certificate(text.encode())
+            names = parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
         except (ValueError, x509.ExtensionNotFound):
             continue
-        said = {*names.get_values_for_type(x509.DNSName), *map(str, names.get_values_for_type(x509.IPAddress))}
-        if _OWN_NAME in said:
-            yield _Certificate(place, frozenset(said))
+        sans = {*names.get_values_for_type(x509.DNSName), *map(str, names.get_values_for_type(x509.IPAddress))}
+        if _API_SERVER_SAN in sans:
+            yield _Certificate(location, frozenset(sans))
 
 
 def _owner(cluster: Cluster, certificate: _Certificate) -> str:
-    return next((each.name for each in cluster.control_planes if {each.name, each.address} & certificate.names), "")
+    return next((node.name for node in cluster.control_planes if {node.name, node.address} & certificate.names), "")
 
 
 def encryption_keys(cluster: Cluster) -> Iterator[Problem]:
-    """Find encryption at rest that Talos's API servers cannot read."""
+    """Find encryption at rest that the Talos API servers cannot decrypt."""
     for argument in cluster.arguments("apiServer").get("encryption-provider-config", ()):
         out = Transcript({})
         encryption.carry(cluster, argument, cluster.plan.talos, out)

@@ -1,4 +1,4 @@
-"""Calico: pods on nodes of both kinds reach each other."""
+"""Check that Calico traffic can pass between kubeadm and Talos nodes."""
 
 from collections.abc import Iterator
 
@@ -10,11 +10,9 @@ _AGENT = "calico-node"
 
 
 def ports(cluster: Cluster) -> Iterator[Problem]:
-    """Find agents whose packets the firewall or the security groups of the stack would drop."""
-    is_shut = cluster.plan.opens_cilium_alone
-    for each in agents(cluster, _AGENT) if is_shut is not False else ():
-        message = "connects pods by BGP, IPIP or VXLAN, and firewall and security groups of a stack open Cilium's ports"
-        cure = (
-            "set network.cniPorts in the stack file to the ones it uses: { tcp: [179, 5473], udp: [4789], ipip: true }"
-        )
-        yield (stops if is_shut else warns)(place_of(each.read), message, cure, name_of(each.read))
+    """Find Calico agents whose traffic the stack's firewall or security groups would drop."""
+    is_blocked = cluster.plan.opens_cilium_alone
+    for agent in agents(cluster, _AGENT) if is_blocked is not False else ():
+        message = "uses BGP, IPIP or VXLAN, but a stack's firewall and security groups open only Cilium's ports"
+        cure = "set network.cniPorts in the stack file to Calico's ports: { tcp: [179, 5473], udp: [4789], ipip: true }"
+        yield (stops if is_blocked else warns)(place_of(agent.read), message, cure, name_of(agent.read))

@@ -1,4 +1,4 @@
-"""An external cloud provider and Cinder's driver: both know a machine by the name of its Node."""
+"""Check the external cloud provider and the Cinder CSI driver, which both find a server by its Node's name."""
 
 from collections.abc import Iterator
 
@@ -7,25 +7,25 @@ from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, name_of, p
 from talos_stacks.migration.kubeadm.preflight.report import Problem, stops, warns
 
 _CINDER = "cinder.csi.openstack.org"
-_WAITS = "node.cloudprovider.kubernetes.io/uninitialized"
-_NAMES = "give each Talos node the name of its server, without a domain such as .novalocal"
+_UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
+_NAMING_HINT = "name each Talos node after its server, without a domain such as .novalocal"
 
 
 def provider(cluster: Cluster) -> Iterator[Problem]:
-    """Say what a cloud controller needs, and find Nodes that it has not seen."""
+    """Find Nodes that the cloud controller has not initialized, and warn about its naming requirement."""
     for node in of_kubeadm(cluster):
-        if any(taint.get("key") == _WAITS for taint in (node.value.get("spec") or {}).get("taints") or ()):
-            message = "still waits for the cloud controller, as each Talos node would"
+        if any(taint.get("key") == _UNINITIALIZED for taint in (node.value.get("spec") or {}).get("taints") or ()):
+            message = "has not been initialized by the cloud controller, so Talos nodes would not be either"
             yield stops(place_of(node, "taints"), message, "repair the cloud controller manager first", name_of(node))
     for argument in cluster.arguments("controllerManager").get("cloud-provider", ()):
         if argument.value == "external":
-            yield warns(argument.place, "the cloud controller finds a Node's server by its name", _NAMES)
+            yield warns(argument.place, "the cloud controller finds a Node's server by its name", _NAMING_HINT)
 
 
 def cinder(cluster: Cluster) -> Iterator[Problem]:
-    """Say what Cinder's driver needs."""
+    """Warn about the Cinder CSI driver's requirements."""
     for driver in cluster.all("CSIDriver"):
         if name_of(driver) == _CINDER:
-            message = "attaches volumes to the server that a Node is, which it finds by name or metadata"
-            cure = f"{_NAMES}; drain a node before its server is deleted, so that its volumes are free"
+            message = "finds the server to attach a volume to by the Node's name or by metadata"
+            cure = f"{_NAMING_HINT}; drain a node before you delete its server, so that its volumes are detached"
             yield warns(place_of(driver), message, cure)

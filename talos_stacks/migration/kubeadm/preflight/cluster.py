@@ -1,4 +1,4 @@
-"""The cluster that is to move, as far as it was handed in, and what its machines say of themselves."""
+"""The input of the preflight checks: the kubeadm cluster, evidence from its machines, and the migration target."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +16,7 @@ from talos_stacks.topology import Topology
 from talos_stacks.versions import Version
 
 EVIDENCE = "NodeEvidence"
-"""What a person has made on a machine, with the commands that the help shows."""
+"""The kind of document that a user collects on a machine, with the commands in ``kubeadm preflight --help``."""
 _TEMPLATES = {
     "DaemonSet": ("spec", "template"),
     "Deployment": ("spec", "template"),
@@ -29,44 +29,45 @@ _TEMPLATES = {
 
 @dataclass(frozen=True)
 class Plan:
-    """What is to come: the Talos release, and the id of the bootstrap token in its configuration where it is known."""
+    """The target of the migration."""
 
     talos: Version
     now: datetime
-    """With a time zone."""
+    """The current time, with a time zone."""
     token: str = ""
+    """The ID of the bootstrap token in the machine config, if known."""
     opens_cilium_alone: bool | None = None
-    """Whether the nodes let in what Cilium sends, and no other CNI; None where no stack says it."""
+    """Whether the firewall opens only Cilium's CNI ports. None if there is no stack yet."""
     topology: Topology | None = None
-    """That of the stack, where there is one."""
+    """The stack's topology, if there is one."""
 
     @classmethod
     def of(cls, topology: Topology, now: datetime, token: str = "") -> "Plan":
-        """Return what a stack brings."""
-        is_shut = topology.firewall is not None or topology.platform.has_security_groups
+        """Return the target that a stack describes."""
+        has_firewall = topology.firewall is not None or topology.platform.has_security_groups
         newest = max(map(topology.talos_of, topology.controlplanes))
-        return cls(newest, now, token, is_shut and topology.network.cni_ports is None, topology)
+        return cls(newest, now, token, has_firewall and topology.network.cni_ports is None, topology)
 
 
 @dataclass(frozen=True)
 class Machine:
-    """One of kubeadm's. ``name`` is empty where only its manifests were handed in."""
+    """A kubeadm machine. ``name`` is empty if only its manifests were provided."""
 
     name: str
     address: str
     is_control_plane: bool
     place: Place
     is_silent: bool = False
-    """Whether Kubernetes hears nothing of it any more."""
+    """Whether its kubelet has stopped reporting."""
 
     def __str__(self) -> str:
-        """Its name, else its address."""
+        """Return the name, or else the address."""
         return self.name or self.address
 
 
 @dataclass(frozen=True)
 class Workload:
-    """Something that makes pods, with what it makes them of."""
+    """An object that creates pods, with the labels and spec of its pod template."""
 
     read: Object
     labels: Mapping[str, str]
@@ -74,33 +75,32 @@ class Workload:
 
     @property
     def containers(self) -> Iterator[Mapping[str, Any]]:
-        """All of its containers, those that only begin too."""
+        """The init containers and containers."""
         for key in ("initContainers", "containers"):
             yield from self.pod.get(key) or ()
 
 
 class Cluster(Existing):
-    """A cluster with what is to come. Raises FindingsError where there is no ClusterConfiguration to go by."""
+    """A kubeadm cluster and its migration target. Raises FindingsError without a valid ClusterConfiguration."""
 
     def __init__(self, objects: Sequence[Object], plan: Plan) -> None:
-        """Sort out what was read."""
         super().__init__(objects)
         self.plan = plan
 
     def knows(self, kind: str) -> bool:
-        """Whether objects of a kind were handed in, or a whole list of them, be it empty (``SecretList``)."""
+        """Return whether objects of a kind were provided. An empty list, such as a ``SecretList``, counts."""
         return bool(self.all(kind) or self.all(f"{kind}List"))
 
     def arguments(self, section: str) -> Mapping[str, tuple[Argument, ...]]:
-        """Return the arguments of a component that are not what kubeadm gives it by itself."""
+        """Return the flags of a component that differ from kubeadm's defaults."""
         return self.running(section, Transcript({})).arguments
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
-        """All of kubeadm's; without Nodes the control planes whose manifests are there."""
+        """The kubeadm machines. Without Nodes, these are the control plane nodes whose manifests were provided."""
         nodes = tuple(
-            Machine(name_of(each), address_of(each), is_control_plane(each), place_of(each), _is_silent(each))
-            for each in of_kubeadm(self)
+            Machine(name_of(node), address_of(node), is_control_plane(node), place_of(node), _is_unreachable(node))
+            for node in of_kubeadm(self)
         )
         return nodes or tuple(
             Machine("", pod.address.rpartition(":")[0], True, pod.place()) for pod in self.pods if pod.address
@@ -108,67 +108,67 @@ class Cluster(Existing):
 
     @property
     def heard(self) -> tuple[Machine, ...]:
-        """Those that can give evidence; each of the others is one finding of its own."""
-        return tuple(each for each in self.machines if not each.is_silent)
+        """The machines that can provide evidence. Each unreachable one is reported once, by the check ``nodes``."""
+        return tuple(machine for machine in self.machines if not machine.is_silent)
 
     @property
     def control_planes(self) -> tuple[Machine, ...]:
-        """Those of them with an API server and an etcd member."""
-        return tuple(each for each in self.heard if each.is_control_plane)
+        """The reachable control plane machines."""
+        return tuple(machine for machine in self.heard if machine.is_control_plane)
 
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
-        """What makes pods that Talos machines get too: nothing of a kubelet's own, and nothing twice."""
+        """The workloads that may also run on Talos nodes. Static pods and owned objects are excluded."""
         static = [*(pod.value for pod in self.other_pods)]
-        found = []
+        workloads = []
         for kind, path in _TEMPLATES.items():
-            for read in self.all(kind):
-                owned = (read.value.get("metadata") or {}).get("ownerReferences")
-                if owned or read.value in static or (kind == "Pod" and _is_component(read)):
+            for item in self.all(kind):
+                owned = (item.value.get("metadata") or {}).get("ownerReferences")
+                if owned or item.value in static or (kind == "Pod" and _is_component(item)):
                     continue
-                value: Any = read.value
+                value: Any = item.value
                 for key in path:
                     value = value.get(key) or {}
                 labels = (value.get("metadata") or {}).get("labels") or {}
-                found.append(Workload(read, labels, value.get("spec") or {}))
-        return tuple(found)
+                workloads.append(Workload(item, labels, value.get("spec") or {}))
+        return tuple(workloads)
 
     def evidence(self, machine: Machine) -> Object | None:
-        """Return what a machine says of itself, by its name."""
-        return next((each for each in self.all(EVIDENCE) if _host(each) == _short(machine.name)), None)
+        """Return the evidence from a machine, matched by name."""
+        return next((document for document in self.all(EVIDENCE) if _host(document) == _short_name(machine.name)), None)
 
     @property
     def evidence_from_elsewhere(self) -> list[Object]:
-        """What machines say that are none of kubeadm's: where Talos's will be."""
-        own = {_short(each.name) for each in self.machines}
-        return [each for each in self.all(EVIDENCE) if _host(each) not in own]
+        """The evidence from hosts outside the cluster, which represent the future Talos nodes."""
+        names = {_short_name(machine.name) for machine in self.machines}
+        return [document for document in self.all(EVIDENCE) if _host(document) not in names]
 
 
-def name_of(read: Object) -> str:
-    """Return ``monitoring/node-exporter``; the name alone where there is no namespace."""
-    metadata = read.value.get("metadata") or {}
+def name_of(item: Object) -> str:
+    """Return ``namespace/name``, or only the name if there is no namespace."""
+    metadata = item.value.get("metadata") or {}
     return "/".join(str(metadata[key]) for key in ("namespace", "name") if metadata.get(key))
 
 
-def place_of(read: Object, *path: str | int) -> Place:
-    """Where an object is: its file, if it is from one, and its kind and name."""
-    is_from_the_api = "uid" in (read.value.get("metadata") or {})
-    return Place(file="" if is_from_the_api else read.file, path=(f"{read.kind}/{name_of(read)}", *path))
+def place_of(item: Object, *path: str | int) -> Place:
+    """Return an object's location: its file, if it has one, and its kind and name."""
+    is_from_the_api = "uid" in (item.value.get("metadata") or {})
+    return Place(file="" if is_from_the_api else item.file, path=(f"{item.kind}/{name_of(item)}", *path))
 
 
-def _is_silent(node: Object) -> bool:
+def _is_unreachable(node: Object) -> bool:
     conditions = (node.value.get("status") or {}).get("conditions") or ()
-    return any((each.get("type"), each.get("status")) == ("Ready", "Unknown") for each in conditions)
+    return any((condition.get("type"), condition.get("status")) == ("Ready", "Unknown") for condition in conditions)
 
 
-def _is_component(read: Object) -> bool:
-    """Whether it is a static pod of the control plane."""
-    return ((read.value.get("metadata") or {}).get("labels") or {}).get("tier") == "control-plane"
+def _is_component(item: Object) -> bool:
+    """Return whether a pod is a static pod of the control plane."""
+    return ((item.value.get("metadata") or {}).get("labels") or {}).get("tier") == "control-plane"
 
 
 def _host(evidence: Object) -> str:
-    return _short(str(evidence.value.get("node", "")))
+    return _short_name(str(evidence.value.get("node", "")))
 
 
-def _short(name: str) -> str:
+def _short_name(name: str) -> str:
     return name.partition(".")[0].lower()

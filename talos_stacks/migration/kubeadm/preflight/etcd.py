@@ -1,10 +1,10 @@
-"""etcd: whether a Talos control plane can join the members that run."""
+"""Check that a Talos control plane node can join the running etcd cluster."""
 
 import re
 from collections.abc import Iterator
 
 from talos_stacks.compatibility import ETCD, etcd_refusal
-from talos_stacks.findings import Finding, Place
+from talos_stacks.findings import Finding, Place, join_names
 from talos_stacks.migration.kubeadm import control_plane
 from talos_stacks.migration.kubeadm.api_server import etcd_servers
 from talos_stacks.migration.kubeadm.conversion_report import Transcript
@@ -16,101 +16,108 @@ from talos_stacks.versions import Contract, Version
 _TAG = re.compile(r":v?([0-9]+)\.([0-9]+)\.([0-9]+)(?:[-@]|$)")
 _PORT = "2379"
 _LAST_WITH_V2 = Contract(3, 5)
-_SOUND_TALOS = Version(1, 10, 9)
-_UPGRADE = (
-    "bring one member after the other to the newest release of its minor version, by its image in"
+_FIRST_SAFE_TALOS = Version(1, 10, 9)
+_UPGRADE_HINT = (
+    "upgrade one member at a time to the latest patch release, by changing its image in"
     " /etc/kubernetes/manifests/etcd.yaml and etcd.local.imageTag"
 )
-_MANIFESTS = "hand in /etc/kubernetes/manifests of each control plane, or --kubeconfig"
+_MANIFESTS_HINT = "pass /etc/kubernetes/manifests from each control plane node, or --kubeconfig"
 _CLEAN = "No custom content found"
 _CUSTOM = "custom content"
 
 
 def stacked(cluster: Cluster) -> Iterator[Problem]:
-    """Find members anywhere but beside the API servers, at their addresses: Talos looks for them nowhere else."""
+    """Find etcd members that are not at an API server's address, which is the only place where Talos looks."""
     out = Transcript({})
     control_plane.external_etcd(cluster, out)
     for argument in cluster.arguments("apiServer").get("etcd-servers", ()):
         etcd_servers(argument, out)
-    yield from (Problem(Severity.STOP, Finding(each.place, each.message, each.cure)) for each in out.refused)
-    wanted = {f"https://{pod.address.rpartition(':')[0]}:{_PORT}" for pod in cluster.pods if pod.address}
+    yield from (
+        Problem(Severity.STOP, Finding(finding.place, finding.message, finding.cure)) for finding in out.refused
+    )
+    expected = {f"https://{pod.address.rpartition(':')[0]}:{_PORT}" for pod in cluster.pods if pod.address}
     for pod in _members(cluster):
         advertised = ",".join(pod.arguments.get("advertise-client-urls", ()))
-        if wanted and advertised and not wanted & set(advertised.split(",")):
-            message = f"{advertised} is at no API server's address, where Talos looks for members, at port {_PORT}"
-            yield stops(pod.place("--advertise-client-urls"), message, "let etcd listen there and advertise that")
+        if expected and advertised and not expected & set(advertised.split(",")):
+            message = f"{advertised} is not an API server's address with port {_PORT}, where Talos looks for members"
+            yield stops(pod.place("--advertise-client-urls"), message, "make etcd listen on and advertise that address")
 
 
 def versions(cluster: Cluster) -> Iterator[Problem]:
-    """Find members that Talos's cannot join, by the versions of both."""
+    """Find members whose etcd version is incompatible with Talos's."""
     talos = cluster.plan.talos
     joining = ETCD.get(talos.contract)
     if joining is None:
-        yield unknown(
-            cluster.configuration.place(), f"which etcd Talos {talos} has is not known", "name another --talos"
-        )
+        message = f"the etcd version of Talos {talos} is unknown"
+        yield unknown(cluster.configuration.place(), message, "choose another version with --talos")
         return
-    if talos.contract == _SOUND_TALOS.contract and talos < _SOUND_TALOS:
-        message = f"Talos {talos} has an etcd that can lose the promotion of a learner"
-        yield stops(INPUT, message, f"take {_SOUND_TALOS} at least")
+    if talos.contract == _FIRST_SAFE_TALOS.contract and talos < _FIRST_SAFE_TALOS:
+        message = f"Talos {talos} has an etcd version that can lose a learner's promotion"
+        yield stops(INPUT, message, f"use {_FIRST_SAFE_TALOS} or newer")
     if not cluster.configuration.external_etcd and len(_members(cluster)) < max(1, len(cluster.control_planes)):
-        yield unknown(INPUT, "which etcd runs on every control plane was not handed in", _MANIFESTS)
-    for place, image in _images(cluster):
+        yield unknown(INPUT, "the etcd manifests of some control plane nodes were not provided", _MANIFESTS_HINT)
+    for location, image in _images(cluster):
         running = _version(image)
         if running is None:
-            cure = "say it with a tag in the manifest, or waive this when you have seen it in `etcdctl endpoint status`"
-            yield unknown(place, "the image does not say which version of etcd runs", cure)
+            cure = "use a version tag in the manifest, or check `etcdctl endpoint status` and waive this"
+            yield unknown(location, "the image tag does not show the etcd version", cure)
         elif why := etcd_refusal(running, joining):
-            cure = _UPGRADE if joining >= running.contract and joining.minor <= running.minor + 1 else _other(running)
-            yield stops(place, f"etcd {joining} of Talos {talos} {why}", cure)
+            cure = (
+                _UPGRADE_HINT
+                if joining >= running.contract and joining.minor <= running.minor + 1
+                else _version_gap_hint(running)
+            )
+            yield stops(location, f"etcd {joining} of Talos {talos} {why}", cure)
 
 
-def _other(running: Version) -> str:
+def _version_gap_hint(running: Version) -> str:
     minors = (running.contract, Contract(running.major, running.minor + 1))
-    fitting = [str(talos) for talos, etcd in ETCD.items() if etcd in minors]
-    return f"move to Talos {' or '.join(fitting)} first" if fitting else "upgrade Kubernetes with kubeadm first"
+    compatible = [str(talos) for talos, etcd in ETCD.items() if etcd in minors]
+    if not compatible:
+        return "upgrade Kubernetes with kubeadm first"
+    return f"migrate to Talos {join_names(compatible, conjunction='or')} first"
 
 
 def v2_data(cluster: Cluster) -> Iterator[Problem]:
-    """Find data of etcd's second API, with which no member of 3.6 starts."""
+    """Find custom data in etcd's v2 store, which keeps etcd 3.6 from starting."""
     joining = ETCD.get(cluster.plan.talos.contract)
     if joining is None or joining <= _LAST_WITH_V2:
         return
-    found = {_version(pod.image) for pod in _members(cluster)}
-    if found and all(each and each.contract > _LAST_WITH_V2 for each in found):
+    running = {_version(pod.image) for pod in _members(cluster)}
+    if running and all(version and version.contract > _LAST_WITH_V2 for version in running):
         return
     for pod in _members(cluster):
-        on = [
+        enabled = [
             *pod.arguments.get("enable-v2", ()),
-            *(each.value for each in pod.variables if each.name == "ETCD_ENABLE_V2"),
+            *(variable.value for variable in pod.variables if variable.name == "ETCD_ENABLE_V2"),
         ]
-        if "true" in on:
+        if "true" in enabled:
             yield stops(
                 pod.place("--enable-v2"),
-                "etcd's second API is on, which 3.6 has not",
-                "move its users off, then turn it off",
+                "etcd's v2 API is enabled, but etcd 3.6 does not have it",
+                "migrate its clients to the v3 API, then disable it",
             )
-    yield from _said_of_v2(cluster)
+    yield from _check_v2_evidence(cluster)
 
 
-def _said_of_v2(cluster: Cluster) -> Iterator[Problem]:
-    silent = []
+def _check_v2_evidence(cluster: Cluster) -> Iterator[Problem]:
+    unchecked = []
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)
-        said = str(evidence.value.get("v2store", "")) if evidence else ""
-        if evidence and _CLEAN not in said and _CUSTOM in said:
-            cure = "remove it as etcd's guide for the upgrade to 3.6 says"
+        output = str(evidence.value.get("v2store", "")) if evidence else ""
+        if evidence and _CLEAN not in output and _CUSTOM in output:
+            cure = "remove it as described in etcd's 3.6 upgrade guide"
             yield stops(
                 evidence.place("v2store"),
-                "etcd has data of its second API, with which 3.6 does not start",
+                "etcd has custom data in its v2 store, so etcd 3.6 would not start",
                 cure,
                 machine.name,
             )
-        elif _CLEAN not in said:
-            silent.append(str(machine))
-    if silent or not cluster.control_planes:
-        message = f"whether etcd has data of its second API is not known of {', '.join(silent) or 'any control plane'}"
-        yield unknown(INPUT, message, "hand in evidence from there (--help says how)")
+        elif _CLEAN not in output:
+            unchecked.append(str(machine))
+    if unchecked or not cluster.control_planes:
+        message = f"etcd's v2 store was not checked on {join_names(unchecked) or 'any control plane node'}"
+        yield unknown(INPUT, message, "pass evidence from those nodes (see --help)")
 
 
 def _members(cluster: Cluster) -> list[StaticPod]:
@@ -118,12 +125,12 @@ def _members(cluster: Cluster) -> list[StaticPod]:
 
 
 def _images(cluster: Cluster) -> list[tuple[Place, str]]:
-    """Return those of the members; without any, the tag that the configuration gives them."""
-    given, path = cluster.configuration, ("etcd", "local", "imageTag")
-    configured = [(given.place(*path), f":{given.value(*path)}")] if given.has(*path) else []
+    """Return the members' images. Without manifests, use the tag in the ClusterConfiguration."""
+    config, path = cluster.configuration, ("etcd", "local", "imageTag")
+    configured = [(config.place(*path), f":{config.value(*path)}")] if config.has(*path) else []
     return [(pod.place("image"), pod.image) for pod in _members(cluster)] or configured
 
 
 def _version(image: str) -> Version | None:
-    found = _TAG.search(image)
-    return Version(*map(int, found.groups())) if found else None
+    match = _TAG.search(image)
+    return Version(*map(int, match.groups())) if match else None

@@ -1,4 +1,4 @@
-"""What a preflight finds, how heavy it is, and what is accepted by name."""
+"""The preflight report: problems, their severity, and waivers."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -8,82 +8,82 @@ from talos_stacks.findings import Finding, Place, near, show
 from talos_stacks.migration.kubeadm.conversion_report import Waived
 
 INPUT = Place(file="input")
-"""Where something is that was not handed in."""
+"""The location of findings about missing input."""
 
 
 class Severity(StrEnum):
-    """How heavy a problem is."""
+    """The severity of a problem."""
 
     STOP = "stop"
-    """The move must not begin."""
+    """Blocks the migration."""
     UNKNOWN = "unknown"
-    """Nobody can say without more evidence: the move must not begin either."""
+    """Cannot be decided without more evidence, and also blocks the migration."""
     WARNING = "warning"
-    """Worth knowing before the move; it may begin."""
+    """Does not block the migration."""
 
 
 @dataclass(frozen=True)
 class Problem:
-    """A finding with its weight. ``about`` is the object or the node to which a waiver can be narrowed."""
+    """A finding and its severity. ``about`` names the object or node that a waiver can be limited to."""
 
     severity: Severity
     finding: Finding
     about: str = ""
 
 
-def stops(place: Place, message: str, cure: str, about: str = "") -> Problem:
-    """Return what stops the move."""
-    return Problem(Severity.STOP, Finding(place, message, cure), about)
+def stops(location: Place, message: str, cure: str, about: str = "") -> Problem:
+    """Return a problem that blocks the migration."""
+    return Problem(Severity.STOP, Finding(location, message, cure), about)
 
 
-def unknown(place: Place, message: str, cure: str, about: str = "") -> Problem:
-    """Return what there is no evidence for."""
-    return Problem(Severity.UNKNOWN, Finding(place, message, cure), about)
+def unknown(location: Place, message: str, cure: str, about: str = "") -> Problem:
+    """Return a problem that needs more evidence."""
+    return Problem(Severity.UNKNOWN, Finding(location, message, cure), about)
 
 
-def warns(place: Place, message: str, cure: str, about: str = "") -> Problem:
-    """Return what is worth knowing."""
-    return Problem(Severity.WARNING, Finding(place, message, cure), about)
+def warns(location: Place, message: str, cure: str, about: str = "") -> Problem:
+    """Return a warning."""
+    return Problem(Severity.WARNING, Finding(location, message, cure), about)
 
 
 @dataclass(frozen=True)
 class Report:
-    """Everything that was found, the heaviest first, and what was waived."""
+    """The problems, most severe first, and the waived findings."""
 
     problems: tuple[Problem, ...]
     waived: tuple[Waived, ...]
 
     def of(self, severity: Severity) -> tuple[Finding, ...]:
-        """Return the findings of one weight."""
-        return tuple(each.finding for each in self.problems if each.severity is severity)
+        """Return the findings of one severity."""
+        return tuple(problem.finding for problem in self.problems if problem.severity is severity)
 
     @property
     def is_clean(self) -> bool:
-        """Whether the first machine may move: nothing stops it, and nothing is unknown."""
-        return all(each.severity is Severity.WARNING for each in self.problems)
+        """Whether the migration may start, because there are only warnings."""
+        return all(problem.severity is Severity.WARNING for problem in self.problems)
 
 
 def judged(
     problems: Iterable[Problem], waivers: Mapping[str, str], checks: Iterable[str], kept: Place | None
 ) -> Report:
-    """Take out what is waived: ``check``, or ``check@object``. A waiver that waives nothing stops the move.
+    """Apply waivers, named ``check`` or ``check@object``. A waiver that matches nothing blocks the migration.
 
-    Where waivers are ``kept`` in a file it is a warning: what they are for may have been cured since.
+    If the waivers come from a file (``kept``), an unused one is only a warning, because its problem may be fixed.
     """
-    left, waived, idle = [], [], dict(waivers)
-    for each in problems:
-        names = (each.finding.check, f"{each.finding.check}@{each.about}")
-        named = [name for name in names if name in waivers]
-        for name in named:
-            idle.pop(name, None)
-        if named:
-            waived.append(Waived(each.finding, waivers[named[-1]]))
+    remaining, waived, unused = [], [], dict(waivers)
+    for problem in problems:
+        names = (problem.finding.check, f"{problem.finding.check}@{problem.about}")
+        matching = [name for name in names if name in waivers]
+        for name in matching:
+            unused.pop(name, None)
+        if matching:
+            waived.append(Waived(problem.finding, waivers[matching[-1]]))
         else:
-            left.append(each)
-    for name in idle:
+            remaining.append(problem)
+    for name in unused:
         is_known = name.partition("@")[0] in checks
-        cure = f"leave it out{'' if is_known else near(name, checks)}"
-        message = f"{show(name)} waives nothing"
-        left.append(warns(kept, message, cure) if kept else stops(Place(file="--waive"), message, cure))
+        cure = f"remove it{'' if is_known else near(name, checks)}"
+        message = f"{show(name)} matches no finding"
+        remaining.append(warns(kept, message, cure) if kept else stops(Place(file="--waive"), message, cure))
     order = list(Severity)
-    return Report(tuple(sorted(left, key=lambda each: order.index(each.severity))), tuple(waived))
+    return Report(tuple(sorted(remaining, key=lambda problem: order.index(problem.severity))), tuple(waived))

@@ -1,4 +1,4 @@
-"""How the control plane is set up: whether Talos can do that, and whether the stack says the same."""
+"""Check that Talos supports the control plane's settings, and that the stack file matches them."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -19,14 +19,14 @@ from talos_stacks.versions import read_version
 
 
 class _WithoutFiles(Existing):
-    """The files that arguments name are `transcribe`'s to judge: one has keys, and the API has none of them."""
+    """Skips the files that flags refer to. Only `transcribe` checks them: one holds keys, and none is in the API."""
 
     def document(self, kind: str, argument: Argument, name: str, out: Transcript) -> None:
         return None
 
 
 def transcript(cluster: Cluster) -> Transcript:
-    """Return what becomes of the control plane, by the ClusterConfiguration and the static pods that are known."""
+    """Convert the control plane's settings from the ClusterConfiguration and the provided static pods."""
     existing, out = _WithoutFiles([*cluster.all("ClusterConfiguration"), *cluster.all("Pod")]), Transcript({})
     out.stack["versions"] = {"talos": str(cluster.plan.talos)}
     endpoint(existing, out)
@@ -36,50 +36,51 @@ def transcript(cluster: Cluster) -> Transcript:
 
 
 def carried(cluster: Cluster) -> Iterator[Problem]:
-    """Find what cannot be carried over. Each is waived under the name that `transcribe` has for it."""
-    of_etcd = [each.finding.place for each in etcd.stacked(cluster)]
-    for each in transcript(cluster).refused:
-        if each.place not in of_etcd:
-            about = each.check or written(each.place.path)
-            cure = f"{each.cure} (object: {about})" if each.check else each.cure
-            yield Problem(Severity.STOP, Finding(each.place, each.message, cure, value=each.value), about)
+    """Find unsupported settings. Each is waived by the name that `transcribe` uses for it."""
+    etcd_locations = [problem.finding.place for problem in etcd.stacked(cluster)]
+    for finding in transcript(cluster).refused:
+        if finding.place not in etcd_locations:
+            about = finding.check or written(finding.place.path)
+            cure = f"{finding.cure} (object: {about})" if finding.check else finding.cure
+            yield Problem(Severity.STOP, Finding(finding.place, finding.message, cure, value=finding.value), about)
 
 
 def version(cluster: Cluster) -> Iterator[Problem]:
-    """Find another minor version than the stack's: API servers of both would share one etcd, without an upgrade."""
-    given, topology = cluster.configuration, cluster.plan.topology
+    """Find a minor version that differs from the stack's. Both would share one etcd without a proper upgrade."""
+    config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:
         return
-    wanted = topology.versions.kubernetes
-    named = {tag: pod.place("image") for tag, pod in api_servers(cluster).items()}
-    for text, place in (named or {given.kubernetes_version: given.place("kubernetesVersion")}).items():
-        if (runs := read_version(text)) and runs.contract != wanted.contract:
-            message = f"{runs} is what runs, and the nodes would get {wanted}"
-            yield stops(place, message, "write it as versions.kubernetes, and upgrade after the move", str(runs))
+    desired = topology.versions.kubernetes
+    by_tag = {tag: pod.place("image") for tag, pod in api_servers(cluster).items()}
+    for text, location in (by_tag or {config.kubernetes_version: config.place("kubernetesVersion")}).items():
+        if (actual := read_version(text)) and actual.contract != desired.contract:
+            message = f"the cluster runs {actual}, but the Talos nodes would get {desired}"
+            cure = "set versions.kubernetes to the running version, and upgrade after the migration"
+            yield stops(location, message, cure, str(actual))
 
 
 def networks(cluster: Cluster) -> Iterator[Problem]:
-    """Find what the stack has otherwise: Services and pods of one cluster would get addresses of two."""
-    given, topology = cluster.configuration, cluster.plan.topology
+    """Find networks, a DNS domain or an endpoint that differ from the stack's, which would split the cluster."""
+    config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:
         return
-    network, own = topology.network, replace(topology.endpoint, given="").url
-    url = transcript(cluster).stack.get("endpoint", own)
-    for path, runs, key, wanted in (
-        (("networking", "podSubnet"), given.pod_subnet, "network.podSubnets", network.pod_subnets),
-        (("networking", "serviceSubnet"), given.service_subnet, "network.serviceSubnets", network.service_subnets),
-        (("networking", "dnsDomain"), given.dns_domain, "network.dnsDomain", (network.dns_domain,)),
-        (("controlPlaneEndpoint",), url, "endpoint", (own,)),
+    network, stack_url = topology.network, replace(topology.endpoint, given="").url
+    url = transcript(cluster).stack.get("endpoint", stack_url)
+    for path, actual, key, desired in (
+        (("networking", "podSubnet"), config.pod_subnet, "network.podSubnets", network.pod_subnets),
+        (("networking", "serviceSubnet"), config.service_subnet, "network.serviceSubnets", network.service_subnets),
+        (("networking", "dnsDomain"), config.dns_domain, "network.dnsDomain", (network.dns_domain,)),
+        (("controlPlaneEndpoint",), url, "endpoint", (stack_url,)),
     ):
-        if [*map(_canonical, runs.split(","))] != [*map(str, wanted)]:
-            seen = f"{runs} is what runs" if runs else "is missing"
-            message = f"{seen}, and the nodes would get {','.join(map(str, wanted))}"
-            cure = f"write what the cluster uses here and as {key}, or waive this (object: {path[-1]})"
-            yield stops(given.place(*path), message, cure, path[-1])
+        if [*map(_canonical, actual.split(","))] != [*map(str, desired)]:
+            current = f"the cluster uses {actual}" if actual else "is missing"
+            message = f"{current}, but the Talos nodes would get {','.join(map(str, desired))}"
+            cure = f"set this and {key} to the value that the cluster uses, or waive this (object: {path[-1]})"
+            yield stops(config.place(*path), message, cure, path[-1])
 
 
 def arguments(cluster: Cluster) -> Iterator[tuple[str, str]]:
-    """Yield component and name of each argument that Talos's control planes need as well."""
+    """Yield the component and name of each flag that the Talos control plane nodes also need."""
     for section, values in transcript(cluster).patches[CONTROL_PLANES]["cluster"].items():
         yield from ((section, name) for name in values.get("extraArgs", ()))
     if "oidc-issuer-url" in cluster.arguments("apiServer"):

@@ -1,4 +1,4 @@
-// Builds kubeadm, whose directories the tests import. The version is that of k8s.io/kubernetes.
+// Builds kubeadm, whose PKI directories the tests import. Its version is that of k8s.io/kubernetes.
 module tools/kubeadm
 
 go 1.24.0
