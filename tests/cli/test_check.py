@@ -20,7 +20,8 @@ def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:
     code, out, err = run("check")
     stacks = ("homelab", "lab", "openstack", "prod", "staging", "staging-foundation", "takeover")
     assert code == 0 and out.splitlines() == [f"{name}: no findings" for name in stacks]
-    assert "machineSecrets is no secret of this stack, and a new cluster needs it" in err and len(err.splitlines()) == 1
+    assert "machineSecrets is not a secret of this stack, but a new cluster needs it" in err
+    assert len(err.splitlines()) == 1
 
 
 def test_finding_shows_file_line_nodes_and_hint(checkout: Path, run: Run) -> None:
@@ -211,8 +212,8 @@ def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run
     code, _, err = run("check")
     assert code == 0
     assert err == (
-        "warning: Pulumi.lab.yaml: secrets.importFrom: secrets.yaml is missing, and a new cluster needs it;"
-        " bring it before the first `pulumi up`\n"
+        "warning: Pulumi.lab.yaml: secrets.importFrom: secrets.yaml is missing, but a new cluster needs it;"
+        " provide it before the first `pulumi up`\n"
     )
     file = checkout / "secrets.yaml"
     for text, message in {
@@ -236,8 +237,8 @@ def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     code, _, err = run("check")
     assert code == 0
     assert err == (
-        "warning: Pulumi.lab.yaml: secrets.importFrom: pki is a kubeadm PKI, and a new cluster needs a bootstrap token"
-        " beside it, the secret bootstrapToken; set it with `pulumi config set --secret bootstrapToken`\n"
+        "warning: Pulumi.lab.yaml: secrets.importFrom: pki is a kubeadm PKI directory, so a new cluster also needs a"
+        " bootstrap token in the secret bootstrapToken; set it with `pulumi config set --secret bootstrapToken`\n"
     )
     edit(checkout, "config:\n", "config:\n  talos-stacks:bootstrapToken: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")
@@ -251,12 +252,12 @@ def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (configuration(), "old.yaml: networking.dnsDomain: corp.test is what runs"),
-        (configuration(), "old.yaml gives the apiServer --service-account-issuer, and cp-1 would run without"),
+        (configuration(), "old.yaml: networking.dnsDomain: the cluster uses corp.test"),
+        (configuration(), "old.yaml sets --service-account-issuer for apiServer, but cp-1 would run without"),
         (configuration(etcd__external={"endpoints": 5}), "old.yaml: etcd.external.endpoints: 5 is not a list"),
         (configuration(apiServer__extraEnvs="TOKEN=hunter2"), "old.yaml: apiServer.extraEnvs: is not a list"),
-        ("{kind: List, items: [null]}", "old.yaml needs one ClusterConfiguration, and has 0"),
-        ("{kind: ConfigMap, metadata: {name: kubeadm-config}, data: {ClusterConfiguration: {}}}", "and has 0"),
+        ("{kind: List, items: [null]}", "old.yaml must contain one ClusterConfiguration, but has 0"),
+        ("{kind: ConfigMap, metadata: {name: kubeadm-config}, data: {ClusterConfiguration: {}}}", "but has 0"),
     ],
 )
 def test_kubeadm_configuration_is_validated(checkout: Path, run: Run, text: str, message: str) -> None:
@@ -287,8 +288,8 @@ def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> Non
     assert run("check") == (
         0,
         "lab: no findings\n",
-        "warning: Pulumi.lab.yaml: secrets.importFrom: machineSecrets is no secret of this stack, and a new cluster"
-        " needs it; make it with `talos-stacks kubeadm import` before the first `pulumi up`\n",
+        "warning: Pulumi.lab.yaml: secrets.importFrom: machineSecrets is not a secret of this stack, but a new cluster"
+        " needs it; set it with `talos-stacks kubeadm import` before the first `pulumi up`\n",
     )
     edit(checkout, "config:\n", "config:\n  talos-stacks:machineSecrets: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")

@@ -48,8 +48,8 @@ def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
         "line": None,
         "path": "PodDisruptionBudget/shop/database",
         "value": None,
-        "message": "lets no pod go: 3 of its pods are healthy and 3 must be",
-        "cure": "let it allow one, or give the application one replica more",
+        "message": "allows no eviction: healthy pods: 3, required: 3",
+        "cure": "allow one disruption, or add a replica",
     }
 
 
@@ -92,7 +92,7 @@ def test_existing_files_are_not_overwritten(checkout: Path, run: Run) -> None:
         ((), "there is nothing to read; name input files, or pass --kubeconfig"),
         (("-", "--token", "-"), "standard input can provide the token or a file, not both"),
         (("a", "--token", "Pulumi.yaml"), "does not contain a bootstrap token, which is six characters, a dot and"),
-        (("Pulumi.lab.yaml",), "one ClusterConfiguration is needed; there is: none"),
+        (("Pulumi.lab.yaml",), "exactly one ClusterConfiguration is needed, found: none"),
     ],
 )
 def test_unusable_input_is_an_error(arguments: tuple[str, ...], message: str, checkout: Path, run: Run) -> None:
@@ -102,7 +102,9 @@ def test_unusable_input_is_an_error(arguments: tuple[str, ...], message: str, ch
 
 def test_list_shows_the_checks(checkout: Path, run: Run) -> None:
     code, out, _ = run("kubeadm", "preflight", "--list")
-    assert code == 0 and "clock                control planes follow time servers" in out.splitlines()
+    assert (
+        code == 0 and "clock                the clocks of the control plane nodes are synchronized" in out.splitlines()
+    )
 
 
 @pytest.mark.parametrize(

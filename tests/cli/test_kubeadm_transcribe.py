@@ -154,9 +154,8 @@ def test_json_has_the_report_and_the_files(checkout: Path, run: Run) -> None:
             "line": None,
             "path": "apiServer.extraArgs.oidc-ca-file",
             "value": "/a.crt",
-            "message": "/a.crt is a path of the machine, which Talos has not",
-            "cure": "bring the file with machine.files below /var, and mount it, in a patch of your own; then waive"
-            " this",
+            "message": "/a.crt is a host path that does not exist on Talos",
+            "cure": "add and mount the file in your own patch (machine.files, under /var), then waive this",
         }
     ]
     assert result["carried"][-1] == {
@@ -175,7 +174,7 @@ def test_json_has_the_report_and_the_files(checkout: Path, run: Run) -> None:
     [
         ((), "there is nothing to read; name input files, or pass --kubeconfig"),
         (("missing.yaml",), "missing.yaml does not exist"),
-        (("Pulumi.lab.yaml",), "one ClusterConfiguration is needed; there is: none"),
+        (("Pulumi.lab.yaml",), "exactly one ClusterConfiguration is needed, found: none"),
         (("--kubeconfig", "Pulumi.yaml"), "Pulumi.yaml has no embedded CA and client certificate; use a copy of"),
         (("a", "--waive", "etcd"), "'etcd' has no reason; use the form NAME=REASON"),
         (("a", "--talos", "1.13"), "'1.13' is not a version; use the form v1.13.9"),

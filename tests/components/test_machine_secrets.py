@@ -42,9 +42,12 @@ def test_talosctl_secrets_file_is_imported_directly(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("source", "message"),
     [
-        ("machineSecrets", "machineSecrets is no secret of this stack, and a new cluster needs it; make it with"),
-        ("nowhere.yaml", "nowhere.yaml is missing, and a new cluster needs it; bring it before the first `pulumi up`"),
-        ("{pki}", "and a new cluster needs a bootstrap token beside it, the secret bootstrapToken; set it with"),
+        ("machineSecrets", "machineSecrets is not a secret of this stack, but a new cluster needs it; set it with"),
+        (
+            "nowhere.yaml",
+            "nowhere.yaml is missing, but a new cluster needs it; provide it before the first `pulumi up`",
+        ),
+        ("{pki}", "so a new cluster also needs a bootstrap token in the secret bootstrapToken; set it with"),
     ],
 )
 def test_missing_source_is_rejected_for_new_cluster(tmp_path: Path, source: str, message: str) -> None:

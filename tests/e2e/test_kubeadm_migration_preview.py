@@ -88,13 +88,13 @@ def test_unsupported_settings_are_rejected_together_with_their_paths(lab: Rehear
     assert reported_paths(output, "etcd-version") == {"etcd.local.imageTag"} and "skips a minor version" in output
     assert (
         reported_paths(output, "networks") == {"networking.serviceSubnet"}
-        and "12 faults; nothing was changed" in output
+        and "12 errors; nothing was changed" in output
     )
 
 
 def test_external_etcd_is_reported_once(lab: Rehearsal) -> None:
     output = preview(lab, etcd__external={"endpoints": ["https://10.0.0.5:2379"]})
-    assert reported_paths(output, "etcd-stacked") == {"etcd.external"} and "1 fault; nothing was changed" in output
+    assert reported_paths(output, "etcd-stacked") == {"etcd.external"} and "1 error; nothing was changed" in output
 
 
 def test_stack_that_contradicts_the_cluster_is_rejected(lab: Rehearsal) -> None:
@@ -111,10 +111,9 @@ def test_waived_setting_passes_and_preview_lists_differences(lab: Rehearsal) -> 
         etcd__local__extraEnvs=UNSUPPORTED["etcd__local__extraEnvs"],
         apiServer__extraArgs=arguments(encryption_provider_config="/etc/never-in-a-checkout.yaml", etcd_prefix="/corp"),
     )
-    assert "old.yaml: apiServer.extraArgs.anonymous-auth: is false on Talos" in output
-    assert (
-        "gives the apiServer --etcd-prefix, and cp-1 would run without" in output and output.count("run without") == 1
-    )
+    assert "old.yaml: apiServer.extraArgs.anonymous-auth: defaults to false on Talos" in output
+    assert "sets --etcd-prefix for apiServer, but cp-1 would run without" in output
+    assert output.count("run without") == 1
 
 
 @pytest.mark.parametrize(

@@ -22,9 +22,9 @@ from talos_stacks.migration.kubeadm.preflight import (
     Plan,
     Report,
     Severity,
-    cures,
     preflight,
     read_token,
+    remediation_files,
 )
 
 _EXIT_FINDINGS = 2
@@ -105,7 +105,7 @@ def run(options: argparse.Namespace) -> int:
     plan = Plan(options.talos, datetime.now(UTC), token[0] if token else "")
     report = preflight(objects, plan, dict(options.waive))
     if options.write is not None:
-        files = cures(Cluster(objects, plan), token)
+        files = remediation_files(Cluster(objects, plan), token)
         put(files, options.write, force=options.force, private={TOKEN_FILE})
         tell(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
     if options.output == "json":

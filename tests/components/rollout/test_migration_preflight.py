@@ -56,12 +56,12 @@ async def test_all_findings_block_the_migration_until_waived(
         await start_migration(migrated)
     first, *errors = str(raised.value).splitlines()
     assert first == f"{len(errors)} errors; nothing was changed" and len(errors) > 5
-    assert any("[clock]" in error and "hand in evidence from there" in error for error in errors)
+    assert any("[clock]" in error and "pass evidence from those hosts" in error for error in errors)
     checks = sorted(set(re.findall(r"\[([\w-]+)\]$", str(raised.value), re.MULTILINE)))
     waivers = [{"check": check, "reason": "accepted"} for check in checks]
     assert migrated == [] and "annotations" not in namespace["metadata"]
     await start_migration(migrated, waivers=[*waivers, {"check": "cilium-envoy", "reason": "already fixed"}])
-    assert "kubeadm.waivers: cilium-envoy waives nothing; leave it out" in capfd.readouterr().err
+    assert "kubeadm.waivers: cilium-envoy matches no finding; remove it" in capfd.readouterr().err
     assert migrated == ["node"] and migration_preflight.PASSED_ANNOTATION in namespace["metadata"]["annotations"]
     await start_migration(migrated)
     assert migrated == ["node"] * 2, "the preflight is not repeated"

@@ -13,7 +13,15 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import read_texts
-from talos_stacks.migration.kubeadm.preflight import CHECKS, Cluster, Plan, Report, Severity, cures, preflight
+from talos_stacks.migration.kubeadm.preflight import (
+    CHECKS,
+    Cluster,
+    Plan,
+    Report,
+    Severity,
+    preflight,
+    remediation_files,
+)
 from talos_stacks.versions import Version, read_version
 from tests.migration.kubeadm.clusters import arguments, configuration
 
@@ -421,7 +429,7 @@ def test_remediation_files_fix_their_findings() -> None:
     agent = {"securityContext": {"capabilities": {"add": ["SYS_MODULE"]}}}
     objects = read_texts({"a": configuration(), "b": json.dumps(workload(name="cilium", container=agent))})
     plan = Plan(Version(1, 13, 9), NOW, "abcdef")
-    files = cures(Cluster(objects, plan), ("abcdef", "0123456789abcdef"))
+    files = remediation_files(Cluster(objects, plan), ("abcdef", "0123456789abcdef"))
     assert not findings_of(run_preflight(files["bootstrap-token.yaml"]), "bootstrap-token")
     (values,) = load(files["cilium-values.yaml"])
     assert (values["updateStrategy"], values["k8sServiceHost"]) == ({"type": "OnDelete"}, "lb.example.net")

@@ -110,7 +110,7 @@ def test_wheel_installs_with_pipx_and_uv(installer: list[str], tmp_path: Path) -
     program = str(programs / "talos-stacks")
     assert "usage: talos-stacks" in run(program, "--help")
     run(program, "new", "mine", "--platform=bare-metal", *SET_OPTIONS)
-    assert "nothing is wrong" in run(program, "check", "--project", "mine", "--without-secrets")
+    assert "no findings" in run(program, "check", "--project", "mine", "--without-secrets")
 
 
 def test_bundle_installs_and_rehearses_offline(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@
 
 from talos_stacks.migration.kubeadm.preflight.checks import CHECKS, LISTS, foreseen, preflight
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Plan
-from talos_stacks.migration.kubeadm.preflight.remediations import TOKEN_FILE, cures, read_token
+from talos_stacks.migration.kubeadm.preflight.remediations import TOKEN_FILE, read_token, remediation_files
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity
 
 __all__ = [
@@ -17,8 +17,8 @@ __all__ = [
     "Problem",
     "Report",
     "Severity",
-    "cures",
     "foreseen",
     "preflight",
     "read_token",
+    "remediation_files",
 ]

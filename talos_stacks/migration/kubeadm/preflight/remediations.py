@@ -109,7 +109,7 @@ def bootstrap_token(cluster: Cluster, token: tuple[str, str]) -> str:
     )
 
 
-def cures(cluster: Cluster, token: tuple[str, str] | None) -> dict[str, str]:
+def remediation_files(cluster: Cluster, token: tuple[str, str] | None) -> dict[str, str]:
     """Return the contents of the remediation files, by file name."""
     files = {"health-probe.yaml": health_probe()}
     if values := cilium_values(cluster):
