@@ -228,7 +228,7 @@ def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run
     assert "is not UTF-8 text" in run("check")[1]
     file.unlink()
     os.mkfifo(file)
-    assert "is not a regular file; write it into one" in run("check")[1]
+    assert "is not a regular file; save the secrets to a regular file" in run("check")[1]
 
 
 def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
@@ -274,7 +274,7 @@ def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, ru
     (checkout / "Pulumi.lab.yaml").write_text(stack.replace("    kubeadm:\n", f"    kubeadm:\n{preflight}"))
     code, out, _ = run("check")
     assert code == 2
-    assert "kubeadm.waivers[0].check: clocks is not the id of a check of the preflight" in out
+    assert "kubeadm.waivers[0].check: clocks is not a preflight check" in out
     assert 'lists them (did you mean "clock"?)' in out
     assert "kubeadm.evidence: evidence cannot be read: No such file or directory" in out
     (checkout / "evidence").mkdir()
