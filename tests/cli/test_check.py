@@ -275,7 +275,7 @@ def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, ru
     code, out, _ = run("check")
     assert code == 2
     assert "kubeadm.waivers[0].check: clocks is not a preflight check" in out
-    assert 'lists them (did you mean "clock"?)' in out
+    assert 'preflight --list` (did you mean "clock"?)' in out
     assert "kubeadm.evidence: evidence cannot be read: No such file or directory" in out
     (checkout / "evidence").mkdir()
     assert "kubeadm.evidence: evidence has no files" in run("check")[1]
