@@ -280,7 +280,7 @@ def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, ru
     (checkout / "evidence").mkdir()
     assert "kubeadm.evidence: evidence has no files" in run("check")[1]
     (checkout / "evidence/cp-1.yaml").write_text("kind: [")
-    assert "evidence/cp-1.yaml:2: is not YAML" in run("check")[1]
+    assert "evidence/cp-1.yaml:2: is not valid YAML" in run("check")[1]
 
 
 def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> None:
