@@ -103,7 +103,7 @@ async def test_each_component_changes_once_control_planes_first(cluster: Lab) ->
     # Each API server restarts for its own image and for the scheduler's.
     assert restarts_with_vip(cluster) == [False] * 2 * len(PLANES)
     assert upgrade.running() == {upgrade.version}
-    assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.all()} == {
+    assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.list_all()} == {
         upgrade.version
     }
 

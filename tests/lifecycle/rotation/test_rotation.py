@@ -158,7 +158,7 @@ class Rotation:
         """Return whether a kubelet could register its Node with this token."""
         session = self.lab.named("cp1").session
         assert session and isinstance(session.kubeapi, KubeApi)
-        return await session.kubeapi.tokens.takes(token)
+        return await session.kubeapi.tokens.is_valid(token)
 
     async def is_accepted(self, name: str, authority: KeyPair, trusted: KeyPair) -> bool:
         client = client_certificate(authority)
