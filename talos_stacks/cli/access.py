@@ -15,9 +15,9 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, node_option, one, output_option, stack_option
 from talos_stacks.cli.terminal import say, say_json
 from talos_stacks.clients.talos import address_map
-from talos_stacks.clients.talos.client import PORT
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, Identity, identity
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology
 
 MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
@@ -88,7 +88,9 @@ def run(options: argparse.Namespace) -> int:
     except ValueError as error:
         raise CliError(f"{stack.name}: {error}") from None
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
-    endpoints = [address_map.known(str(address), PORT) or str(address) for address in topology.talosconfig_endpoints]
+    endpoints = [
+        address_map.known(str(address), TALOS_API_PORT) or str(address) for address in topology.talosconfig_endpoints
+    ]
     entry = _audit_entry(options, stack.name, topology, issued, account)
     audit_log = audit.note(entry)
     text = talosconfig(context, ca.crt, issued.pair, endpoints, nodes)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
 
+from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.settings import Firewall
 
@@ -53,7 +54,7 @@ class Ingress:
     def _common_services(self) -> Iterator[Opening]:
         network, firewall = self.topology.network, self._firewall
         # Operators, and the nodes, because control plane nodes proxy API calls.
-        yield Opening("talos-api", (50000,), _unique(network.nodes, firewall.talos_api))
+        yield Opening("talos-api", (TALOS_API_PORT,), _unique(network.nodes, firewall.talos_api))
         # The nodes, pods such as metrics-server, and external monitoring.
         yield Opening("kubelet", (10250,), _unique(network.nodes, network.pod_subnets, firewall.kubelet))
         yield from self._pod_network()
@@ -85,7 +86,7 @@ class Ingress:
         # The nodes, pods, the load balancers, and clients that connect directly.
         balancers = [ip_network(address) for address in topology.api_server.load_balancers]
         clients = _unique(network.nodes, network.pod_subnets, balancers, firewall.kubernetes_api)
-        yield Opening("kubernetes-api", (6443,), clients)
+        yield Opening("kubernetes-api", (KUBERNETES_API_PORT,), clients)
 
 
 def _unique(*subnets: Iterable[IPv4Network | IPv6Network]) -> Subnets:

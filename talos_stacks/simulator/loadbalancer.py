@@ -6,8 +6,9 @@ import itertools
 import socket
 from collections.abc import Callable, Sequence
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator import loopback
-from talos_stacks.simulator.stackfile import API_PORT, StackFile
+from talos_stacks.simulator.stackfile import StackFile
 
 _CHUNK = 1 << 16  # bytes
 
@@ -16,7 +17,10 @@ class LoadBalancer:
     """A round-robin TCP proxy that skips backends that refuse the connection."""
 
     def __init__(
-        self, control_planes: Sequence[str], port: int = API_PORT, ready: Callable[[str], bool] = lambda _: True
+        self,
+        control_planes: Sequence[str],
+        port: int = KUBERNETES_API_PORT,
+        ready: Callable[[str], bool] = lambda _: True,
     ) -> None:
         """Configure forwarding to ``port`` on the control plane nodes.
 

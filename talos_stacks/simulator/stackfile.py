@@ -11,13 +11,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.node_ranges import in_full, machine_types, mapping
 
 FACTORY = "https://factory.talos.dev"
-API_PORT = 6443
-TALOS_PORT = 50000
 ETCD_PORTS = (2379, 2380)
 FACTORY_ADDRESS = "192.0.2.1"
 """The Image Factory's address in the lab. This and the following addresses are reserved for documentation."""
@@ -167,7 +166,7 @@ class StackFile:
     @property
     def endpoint_port(self) -> int:
         """The port of the cluster endpoint."""
-        return _port(str(self.cluster.get("endpoint", ""))) or API_PORT
+        return _port(str(self.cluster.get("endpoint", ""))) or KUBERNETES_API_PORT
 
     @property
     def endpoint_host(self) -> str:
@@ -193,10 +192,10 @@ class StackFile:
         if _parse_address(_host(self.factory)):
             yield _host(self.factory), self.factory_port
         for entry in self.nodes:
-            yield str(entry["address"]), TALOS_PORT
+            yield str(entry["address"]), TALOS_API_PORT
         for address in self.control_planes:
-            yield from ((address, port) for port in (API_PORT, *ETCD_PORTS))
-        yield from ((vip, API_PORT) for vip in self.vips if _parse_address(vip))
+            yield from ((address, port) for port in (KUBERNETES_API_PORT, *ETCD_PORTS))
+        yield from ((vip, KUBERNETES_API_PORT) for vip in self.vips if _parse_address(vip))
         yield from ((address, self.endpoint_port) for address in self.load_balancers)
 
     def hardware(self) -> list[dict[str, Any]]:

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.findings import Finding, Path
-from talos_stacks.topology.topology import API_PORT, Topology
+from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.topology.topology import Topology
 
 KEPT = "TALOS_STACKS_DOOR"
 """The environment variable that tells the program that the CLI opens the port forwards and closes them afterward."""
-TALOS_PORT = 50000
 _TALOS_BASE, _KUBERNETES_BASE = 50000, 40000
 """The gateway port for the network's first address, for the Talos API and the Kubernetes API."""
 _SPAN = 10_000
@@ -33,10 +33,10 @@ def openings(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ())
     """
     nodes = (*topology.nodes, *topology.retiring)
     targets = [
-        (_TALOS_BASE, address, TALOS_PORT) for address in dict.fromkeys([*(node.address for node in nodes), *left])
+        (_TALOS_BASE, address, TALOS_API_PORT) for address in dict.fromkeys([*(node.address for node in nodes), *left])
     ]
     targets += [(_KUBERNETES_BASE, address, topology.endpoint.port) for _, address in _balancers(topology)]
-    targets += [(_KUBERNETES_BASE, node.address, API_PORT) for node in nodes if node.is_controlplane]
+    targets += [(_KUBERNETES_BASE, node.address, KUBERNETES_API_PORT) for node in nodes if node.is_controlplane]
     return tuple(Opening(first + _offset(topology, address), address, port) for first, address, port in targets)
 
 
@@ -45,7 +45,7 @@ def ways(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> 
     if not topology.platform.door:
         return {}
     gateway, forwards = topology.platform.entrances[0], openings(topology, left)
-    api_forward = next(forward for forward in forwards if forward.port != TALOS_PORT)
+    api_forward = next(forward for forward in forwards if forward.port != TALOS_API_PORT)
     return {
         f"{topology.endpoint.host}:{topology.endpoint.port}": f"{gateway}:{api_forward.public_port}",
         **{f"{forward.address}:{forward.port}": f"{gateway}:{forward.public_port}" for forward in forwards},

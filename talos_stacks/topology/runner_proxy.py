@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 
 from talos_stacks.findings import join_names
-from talos_stacks.topology.port_forwards import TALOS_PORT, ways
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.topology.port_forwards import ways
 from talos_stacks.topology.topology import Topology
 
 _SHOWN_NODES = 3
@@ -23,7 +24,7 @@ def proxy_conflict(topology: Topology, environment: Mapping[str, str]) -> tuple[
     lists = [name for name in ("NO_PROXY", "no_proxy") if environment.get(name)] or ["NO_PROXY"]
     forwarded, proxied = ways(topology), {}
     for node in topology.nodes:
-        endpoint = f"{node.address}:{TALOS_PORT}"
+        endpoint = f"{node.address}:{TALOS_API_PORT}"
         host, _, port = forwarded.get(endpoint, endpoint).rpartition(":")
         if not all(is_direct(host, port, environment.get(name, "")) for name in lists):
             proxied[node.name] = host

@@ -8,6 +8,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_validator
 
 from talos_stacks.findings import Finding, Path
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
 from talos_stacks.topology.link import Link
@@ -35,7 +36,6 @@ from talos_stacks.topology.types import EndpointValue, Flag, Https, Name
 from talos_stacks.topology.zone_network import Site, Zone
 from talos_stacks.versions import Version
 
-API_PORT = 6443
 DEFAULT_IMAGE = "default"
 
 
@@ -176,7 +176,7 @@ class Topology(Model):
         """The Kubernetes API endpoint."""
         if self.endpoint_given:
             return self.endpoint_given
-        return Endpoint(str(self.network.vip or self.controlplanes[0].address), API_PORT)
+        return Endpoint(str(self.network.vip or self.controlplanes[0].address), KUBERNETES_API_PORT)
 
     @property
     def family(self) -> int:

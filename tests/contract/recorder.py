@@ -16,8 +16,8 @@ from grpclib import events
 from grpclib.client import Channel
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
-from talos_stacks.clients.talos.client import PORT
 from talos_stacks.clients.talos.gen import machine_pb2, resources_pb2
+from talos_stacks.ports import TALOS_API_PORT
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs, Plan
 from tests.contract.recordings import Document
 
@@ -58,7 +58,7 @@ async def record(
     inputs: Inputs,
     *,
     machine: str,
-    port: int = PORT,
+    port: int = TALOS_API_PORT,
     plan: Plan | None = None,
     hanging: Collection[tuple[str, str]] = (),
 ) -> Document:

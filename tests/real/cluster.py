@@ -12,7 +12,8 @@ from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.nodes import Node, nodes
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos import address_map as ways
-from talos_stacks.clients.talos.kubernetes import PORT, Identity
+from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import load
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.project import Project
@@ -32,7 +33,7 @@ class Cluster:
         self._project = project
         self.addresses = settings.addresses
         self.timeout = topology.rollout.timeout
-        self.api_urls = {name: ways.url(self.addresses[name], PORT) for name in CONTROL_PLANES}
+        self.api_urls = {name: ways.url(self.addresses[name], KUBERNETES_API_PORT) for name in CONTROL_PLANES}
         self.api_urls[ENDPOINT] = topology.endpoint.url
 
     def talos(self, node: str) -> Client:

@@ -19,12 +19,12 @@ from google.protobuf.message import Message
 from grpclib.const import Cardinality, Handler
 from grpclib.server import Server
 
-from talos_stacks.clients.talos.client import PORT
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.framing import data_frames
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.machinery.pki import SERVER
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.pki import Authority, server_context
 
 _MESSAGE = 1024  # bytes of the snapshot
@@ -54,7 +54,9 @@ def _run(address: str, authority: Authority, size: int, parent: Connection) -> N
     async def serve() -> None:
         context = server_context(authority.issue("bench", [SERVER], hosts=[address]), authority.crt, h2=True)
         try:
-            await Server([_ControlPlane(size)], status_details_codec=NoDetails()).start(address, PORT, ssl=context)
+            await Server([_ControlPlane(size)], status_details_codec=NoDetails()).start(
+                address, TALOS_API_PORT, ssl=context
+            )
         except OSError as error:
             parent.send(error)
             return

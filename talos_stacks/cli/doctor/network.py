@@ -10,8 +10,8 @@ from urllib.error import HTTPError
 
 from talos_stacks.cli.doctor.results import Seen, Subject
 from talos_stacks.findings import join_names
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import IMAGE_FACTORY, Node
-from talos_stacks.topology.port_forwards import TALOS_PORT
 
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0
@@ -55,7 +55,7 @@ def machines(subject: Subject) -> Iterator[Seen]:
         ]
     if unreachable:
         names = join_names(unreachable, limit=5)
-        message = f"{len(unreachable)} of {len(topology.nodes)} are unreachable on port {TALOS_PORT}: {names}"
+        message = f"{len(unreachable)} of {len(topology.nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
         yield Seen("machines", "bad", message, "boot them from a Talos image, and check the network path to them")
     else:
         yield Seen("machines", "good", f"all {len(topology.nodes)} are reachable")
@@ -63,7 +63,7 @@ def machines(subject: Subject) -> Iterator[Seen]:
 
 def _is_reachable(node: Node) -> bool:
     try:
-        with socket.create_connection((str(node.address), TALOS_PORT), timeout=_TIMEOUT_SECONDS):
+        with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_TIMEOUT_SECONDS):
             return True
     except OSError:
         return False

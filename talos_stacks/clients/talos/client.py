@@ -42,8 +42,6 @@ from talos_stacks.clients.talos.models import (
 )
 from talos_stacks.ports import TALOS_API_PORT
 
-PORT = TALOS_API_PORT
-
 _SCHEMATIC, _MODULES = "schematic", "modules.dep"
 """Image layers that are not extensions: one holds the schematic ID, the other lists kernel modules."""
 _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=common_pb2.NS_SYSTEM)
@@ -70,7 +68,7 @@ class Client:
         address: str,
         credentials: Credentials | None,
         *,
-        port: int = PORT,
+        port: int = TALOS_API_PORT,
         name: str | None = None,
         relay_to: str | None = None,
         timeout: float = 10.0,

@@ -13,7 +13,6 @@ from talos_stacks.clients.talos import address_map, https, tls
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.ports import KUBERNETES_API_PORT
 
-PORT = KUBERNETES_API_PORT
 _SafeLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # every gate reads a kubeconfig of each control plane
 
 
@@ -66,7 +65,9 @@ class Identity:
         return tls.client_context(self.ca, self.crt, self.key, alpn=("http/1.1",))
 
 
-async def readyz(address: str, context: ssl.SSLContext, *, port: int = PORT, timeout: float = 5.0) -> Readiness:
+async def readyz(
+    address: str, context: ssl.SSLContext, *, port: int = KUBERNETES_API_PORT, timeout: float = 5.0
+) -> Readiness:
     """Query ``https://<address>:<port>/readyz`` within ``timeout`` seconds. Raises KubernetesError."""
     return _readiness(await _request(address, port, context, "/readyz?verbose", timeout))
 

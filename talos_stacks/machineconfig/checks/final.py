@@ -8,9 +8,9 @@ from typing import Any
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.checks.configuration import Final
 from talos_stacks.machineconfig.paths import all_at, leaves, written
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology.addresses import is_nobodys
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.topology import API_PORT
 from talos_stacks.topology.types import is_domain
 
 _SANS = ("cluster", "apiServer", "certSANs")
@@ -61,7 +61,7 @@ def check_api_server_port(final: Final) -> Iterator[Finding]:
     """Reject an endpoint port that differs from the API server's port when no load balancer is in front."""
     endpoint, path = final.topology.endpoint, ("cluster", "controlPlane", "localAPIServerPort")
     configured = final.find(*path)
-    port = configured or API_PORT
+    port = configured or KUBERNETES_API_PORT
     direct_addresses = (*final.topology.network.vips, *final.node.addresses)
     if final.node.is_controlplane and endpoint.address in direct_addresses and endpoint.port != port:
         message = f"the API server listens on port {port}, but clients connect to {endpoint}"

@@ -12,6 +12,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 _DEFAULT = "NetworkDefaultActionConfig"
 _RULE = "NetworkRuleConfig"
@@ -126,14 +127,14 @@ def _services(final: Final) -> Iterator[_Service]:
     operators = tuple(
         (f"operators in {network}", _span(str(network))) for network in (settings.talos_api if settings else ())
     )
-    yield _Service("the Talos API", (50000,), "tcp", operators + control_planes, settings is None)
+    yield _Service("the Talos API", (TALOS_API_PORT,), "tcp", operators + control_planes, settings is None)
     if final.node.is_controlplane:
         balancers = tuple(
             (f"the load balancer {address}", _span(str(address))) for address in topology.api_server.load_balancers
         )
         yield _Service("trustd", (50001,), "tcp", nodes)
         yield _Service("etcd", (2379, 2380), "tcp", control_planes)
-        yield _Service("the Kubernetes API", (6443,), "tcp", nodes + balancers)
+        yield _Service("the Kubernetes API", (KUBERNETES_API_PORT,), "tcp", nodes + balancers)
     yield _Service("the kubelet", (10250,), "tcp", control_planes)
     if topology.network.cni == "flannel":
         all_addresses = [(node.name, _address(address)) for node in topology.nodes for address in node.addresses]

@@ -10,8 +10,8 @@ from talos_stacks.machineconfig.checks.configuration import Final
 from talos_stacks.machineconfig.paths import Path, written
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology.endpoint import Endpoint
-from talos_stacks.topology.topology import API_PORT
 
 _GENERATED_DISK = "/dev/sda"
 """The default that Talos generates for machine.install.disk. A diskSelector takes precedence."""
@@ -144,7 +144,7 @@ def _argument_fields(final: Final) -> Iterator[_ManagedField]:
         yield _ManagedField((*component, "extraArgs", argument), expected, key, expected)
     domain = network.dns_domain
     yield _ManagedField((*kubelet, "extraConfig", "clusterDomain"), domain, "network.dnsDomain", domain)
-    port = str(final.find("cluster", "controlPlane", "localAPIServerPort") or API_PORT)
+    port = str(final.find("cluster", "controlPlane", "localAPIServerPort") or KUBERNETES_API_PORT)
     yield _ManagedField(("cluster", "apiServer", "extraArgs", "secure-port"), port, "", port)
 
 

@@ -5,11 +5,12 @@ from talos_stacks.findings import NOTHING
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Transcript
 from talos_stacks.migration.kubeadm.source_cluster import Existing
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.versions import Contract, Version, read_version
 
 _NEWEST_CONTRACT = Contract(1, 13)
 """The newest contract that accepts the v1alpha1 fields that the generated patches use."""
-_PORT = "6443"
+_PORT = str(KUBERNETES_API_PORT)
 _LOCAL = ("127.0.0.1", "localhost")
 _REGISTRY = "registry.k8s.io"
 _DROPPED_FIELDS = {

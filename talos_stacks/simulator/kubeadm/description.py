@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.compatibility import ETCD_OF_KUBEADM
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.tools import ETCD
 from talos_stacks.versions import Contract, read_version
 
@@ -77,7 +78,7 @@ class ClusterSpec:
         init = {
             "apiVersion": API,
             "kind": "InitConfiguration",
-            "localAPIEndpoint": {"advertiseAddress": node.address, "bindPort": 6443},
+            "localAPIEndpoint": {"advertiseAddress": node.address, "bindPort": KUBERNETES_API_PORT},
             "nodeRegistration": {"name": node.name, "criSocket": socket},
             "bootstrapTokens": [{"token": token, "ttl": "0s", "groups": list(GROUPS)}],
         }

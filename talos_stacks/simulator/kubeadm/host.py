@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
 from talos_stacks.simulator.kubeadm.site import Site
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 
 _ROLE = "node-role.kubernetes.io/control-plane"
 
@@ -48,7 +48,7 @@ class KubeadmHost:
     def servers(self) -> Sequence[tuple[str, int]]:
         """Return the local API server on a control plane node, then the cluster endpoint."""
         host, _, port = self._site.description.endpoint.rpartition(":")
-        return [(self.address, API_PORT), (host, int(port))] if self._control_plane else [(host, int(port))]
+        return [(self.address, KUBERNETES_API_PORT), (host, int(port))] if self._control_plane else [(host, int(port))]
 
     def server_name(self) -> str | None:
         """Return None: each server's certificate is verified against the host that the kubelet connects to."""

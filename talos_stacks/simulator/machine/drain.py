@@ -7,10 +7,10 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Answer, ask
 from talos_stacks.simulator.machine.pki import client_context
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 
 _CORDONED_ANNOTATION = "talos.dev/cordoned"
 _MIRROR = "kubernetes.io/config.mirror"
@@ -118,7 +118,7 @@ async def _request(
 ) -> Answer | None:
     for address, context in _servers(session):
         try:
-            return await ask(address, API_PORT, context, path, method=method, body=body, headers=headers)
+            return await ask(address, KUBERNETES_API_PORT, context, path, method=method, body=body, headers=headers)
         except (OSError, TimeoutError):
             continue
     return None

@@ -9,8 +9,8 @@ from itertools import chain
 from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
-from talos_stacks.clients.talos.client import PORT as TALOS_PORT
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.ports import TALOS_API_PORT
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
@@ -61,7 +61,7 @@ async def node_addresses(kubeconfig: str) -> dict[str, list[str]]:
     """Return the IP addresses of every Node. Fails unless the Talos API accepts connections on all of them."""
     addresses = {node.name: sorted({*node.addresses} - {node.name}) for node in await _all_nodes(kubeconfig)}
     for address in chain(*addresses.values()):
-        socket.create_connection((address, TALOS_PORT), timeout=5).close()
+        socket.create_connection((address, TALOS_API_PORT), timeout=5).close()
     return addresses
 
 

@@ -9,7 +9,8 @@ from operator import itemgetter
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.talos.kubernetes import PORT, Identity, KubernetesError, readyz
+from talos_stacks.clients.talos.kubernetes import Identity, KubernetesError, readyz
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.pki import CURVE
 from tests.e2e.support.kubernetes_api import server_url
 from tests.e2e.support.runner import is_stopped, signal_ready
@@ -70,7 +71,9 @@ async def _readyz_error(url: str, context: ssl.SSLContext) -> str:
     """Return why the API server is not ready, or an empty string."""
     server = urlsplit(url)
     try:
-        response = await readyz(server.hostname or "", context, port=server.port or PORT, timeout=TIMEOUT)
+        response = await readyz(
+            server.hostname or "", context, port=server.port or KUBERNETES_API_PORT, timeout=TIMEOUT
+        )
     except KubernetesError as error:
         return str(error)
     if response.failing and {*response.failing} <= {"etcd", "etcd-readiness"}:

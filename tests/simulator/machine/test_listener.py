@@ -9,6 +9,7 @@ from grpclib.protocol import H2Protocol
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.machinery.pki import SERVER
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid import listener
 from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.pki import Pair, new_authority, server_context
@@ -29,7 +30,7 @@ async def test_close_aborts_connection_in_tls_handshake(monkeypatch: pytest.Monk
     monkeypatch.setattr(listener._Server, "_protocol_factory", accept)
     port = Listener("127.0.10.201", server_context(certificate("127.0.10.201"), h2=True), {})
     await port.open()
-    reader, writer = await asyncio.open_connection("127.0.10.201", listener.API_PORT)
+    reader, writer = await asyncio.open_connection("127.0.10.201", TALOS_API_PORT)
     await asyncio.wait_for(accepted.wait(), 60)
     port.close()
     with contextlib.suppress(ConnectionError):
@@ -43,7 +44,7 @@ async def test_close_tolerates_finished_connection_awaiting_gc() -> None:
     await port.open()
     gc.disable()
     try:
-        _, writer = await asyncio.open_connection("127.0.10.201", listener.API_PORT, ssl=tls.insecure_context())
+        _, writer = await asyncio.open_connection("127.0.10.201", TALOS_API_PORT, ssl=tls.insecure_context())
         assert port._server
         (protocol,) = port._server.protocols
         async with asyncio.timeout(60):
@@ -68,5 +69,5 @@ async def test_canceled_start_leaves_no_open_port(steps: int) -> None:
         with pytest.raises(asyncio.CancelledError):
             await starting
         with pytest.raises(ConnectionRefusedError):
-            await asyncio.open_connection(address, listener.API_PORT)
+            await asyncio.open_connection(address, TALOS_API_PORT)
     port.close()

@@ -8,6 +8,7 @@ from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Workload, name_of, place_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, stops, unknown
+from talos_stacks.ports import KUBERNETES_API_PORT
 
 _AVAILABLE = (
     *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni", "/etc/kubernetes"),  # noqa: S108 - not opened
@@ -28,7 +29,6 @@ _WORKLOADS = "DaemonSet"
 _HEALTH_URL = re.compile(r"https://\S*(:6443|(?i:kubernetes))\S*/(healthz|livez|readyz|version)\b")
 _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeconfig\b")
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
-_PORT = 6443
 
 
 def host_paths(cluster: Cluster) -> Iterator[Problem]:
@@ -86,7 +86,7 @@ def _sets_anonymous_auth(cluster: Cluster) -> bool:
 def _probes_anonymously(container: Mapping[str, Any]) -> bool:
     for name in _PROBES:
         http_get = (container.get(name) or {}).get("httpGet") or {}
-        if str(http_get.get("port")) == str(_PORT) and not http_get.get("httpHeaders"):
+        if str(http_get.get("port")) == str(KUBERNETES_API_PORT) and not http_get.get("httpHeaders"):
             return True
     words = [str(word) for key in ("command", "args") for word in container.get(key) or ()]
     words += [str(variable.get("value", "")) for variable in container.get("env") or ()]

@@ -8,8 +8,8 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.fake_providers import cloud
-from talos_stacks.simulator.stackfile import API_PORT
 
 
 def preexisting() -> cloud.Things:
@@ -71,7 +71,12 @@ def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None
         },
     }
     if pool and node["role"] == "controlplane":
-        member = {"kind": "member", "name": name, "uses": [pool, subnet], "member": [pool, address, API_PORT]}
+        member = {
+            "kind": "member",
+            "name": name,
+            "uses": [pool, subnet],
+            "member": [pool, address, KUBERNETES_API_PORT],
+        }
         resources[_derived_id(server, "member")] = member
     return resources
 

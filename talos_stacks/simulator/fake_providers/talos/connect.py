@@ -12,6 +12,7 @@ from typing import TypeVar
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code, CredentialsError
 from talos_stacks.machinery.go_formats import duration
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.values import Properties
 
@@ -19,7 +20,6 @@ T = TypeVar("T")
 Operation = Callable[[Client], Awaitable[T]]
 
 DEFAULT_TIMEOUT = 600.0  # seconds
-_PORT = 50000
 _FIRST_WAIT, _SHORTEST_WAIT, _LONGEST_WAIT = 0.1, 0.5, 10.0  # seconds
 
 
@@ -60,7 +60,7 @@ def _client(properties: Properties, credentials: Credentials | None) -> Client:
     endpoint, node = properties.get("endpoint") or properties["node"], properties["node"]
     host, _, port = endpoint.partition(":") if endpoint.count(":") == 1 else (endpoint, "", "")
     try:
-        return Client(host, credentials, port=int(port or _PORT), relay_to=node)
+        return Client(host, credentials, port=int(port or TALOS_API_PORT), relay_to=node)
     except CredentialsError as error:
         raise ProviderError(f"the client configuration cannot be used: {error}") from error
 

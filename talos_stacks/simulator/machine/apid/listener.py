@@ -15,8 +15,7 @@ from grpclib.protocol import H2Protocol
 from grpclib.server import Server, Stream
 
 from talos_stacks.clients.talos.connection import NoDetails
-
-API_PORT = 50000
+from talos_stacks.ports import TALOS_API_PORT
 
 
 class _Methods:
@@ -67,7 +66,7 @@ class Listener:
         """Start listening. Raises OSError if an address is not local or is in use."""
         server = _Server(self._methods)
         addresses: Any = self.addresses  # asyncio accepts several hosts, and grpclib passes them through
-        starting = asyncio.ensure_future(server.start(addresses, API_PORT, ssl=self.context))
+        starting = asyncio.ensure_future(server.start(addresses, TALOS_API_PORT, ssl=self.context))
         try:
             await asyncio.shield(starting)
         except asyncio.CancelledError:

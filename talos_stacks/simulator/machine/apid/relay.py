@@ -15,7 +15,7 @@ from multidict import MultiDict
 
 from talos_stacks.clients.talos.address_map import written
 from talos_stacks.clients.talos.connection import NoDetails
-from talos_stacks.simulator.machine.apid.listener import API_PORT
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid.roles import ROLE_METADATA
 
 _PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
@@ -60,7 +60,7 @@ class Proxy:
         outgoing = MultiDict((key, value) for key, value in metadata.items() if key not in _PROXY_METADATA)
         outgoing.extend((ROLE_METADATA, role) for role in sorted(roles))
         outgoing.add("proxyfrom", self._address)
-        channel = Channel(target, API_PORT, ssl=self._context, status_details_codec=NoDetails())
+        channel = Channel(target, TALOS_API_PORT, ssl=self._context, status_details_codec=NoDetails())
         try:
             timeout = None if handler.cardinality.server_streaming else _TIMEOUT
             async with channel.request(
@@ -75,7 +75,7 @@ class Proxy:
                 async for response in stream:
                     yield response
         except (OSError, StreamTerminatedError, TimeoutError) as error:
-            reason = f"connection error: {written(target, API_PORT)} does not answer ({type(error).__name__})"
+            reason = f"connection error: {written(target, TALOS_API_PORT)} does not answer ({type(error).__name__})"
             raise GRPCError(Status.UNAVAILABLE, reason) from error
         finally:
             channel.close()

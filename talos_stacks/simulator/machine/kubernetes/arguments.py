@@ -4,10 +4,10 @@ import ipaddress
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 from talos_stacks.simulator.machine.services.etcd_process import client_url
 from talos_stacks.simulator.machine.services.kubelet import node_ips
 
@@ -45,7 +45,7 @@ def api_server(session: BootContext, files: ComponentFiles) -> dict[str, str]:
         "requestheader-extra-headers-prefix": "X-Remote-Extra-",
         "requestheader-group-headers": "X-Remote-Group",
         "requestheader-username-headers": "X-Remote-User",
-        "secure-port": str(API_PORT),
+        "secure-port": str(KUBERNETES_API_PORT),
         "service-account-issuer": settings.endpoint_url,
         "service-account-key-file": files("service-account.key"),
         "service-account-signing-key-file": files("service-account.key"),

@@ -8,12 +8,12 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.http import Answer, Client
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 
 API_SERVER = "kube-apiserver"
 _POLL = 0.2  # real seconds, because the components run in real time
@@ -84,7 +84,7 @@ class ControlPlaneProcesses(ABC):
         if ip not in self._forwarders and self.running:
             forwarder = LoadBalancer([self.address])
             with contextlib.suppress(OSError):
-                await forwarder.listen(ip, API_PORT)
+                await forwarder.listen(ip, KUBERNETES_API_PORT)
                 self._forwarders[ip] = forwarder
         return ip in self._forwarders
 
@@ -121,7 +121,9 @@ class ControlPlaneProcesses(ABC):
         headers = {"content-type": content_type or default_type}
         self._client = self._client or Client(self.admin_tls())
         try:
-            return await self._client.ask(self.address, API_PORT, path, method=method, body=body, headers=headers)
+            return await self._client.ask(
+                self.address, KUBERNETES_API_PORT, path, method=method, body=body, headers=headers
+            )
         except (OSError, TimeoutError):
             return None
 

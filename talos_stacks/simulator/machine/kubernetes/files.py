@@ -8,10 +8,10 @@ from pathlib import Path
 
 from talos_stacks.clients.talos.address_map import written
 from talos_stacks.machinery.pki import CLIENT, SERVER
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import authority, section
 from talos_stacks.simulator.machine.pki import Pair
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 
 _SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
 
@@ -74,7 +74,7 @@ def _kubeconfig(address: str, ca: bytes, pair: Pair) -> Mapping[str, object]:
     def encode(data: bytes) -> str:
         return base64.b64encode(data).decode()
 
-    server = {"server": f"https://{written(address, API_PORT)}", "certificate-authority-data": encode(ca)}
+    server = {"server": f"https://{written(address, KUBERNETES_API_PORT)}", "certificate-authority-data": encode(ca)}
     user = {"client-certificate-data": encode(pair.crt), "client-key-data": encode(pair.key)}
     return {
         "apiVersion": "v1",

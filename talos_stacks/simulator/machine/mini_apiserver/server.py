@@ -7,6 +7,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.machinery.pki import CLIENT, SERVER
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
@@ -19,7 +20,6 @@ from talos_stacks.simulator.machine.mini_apiserver.tokens import SECRETS, Tokens
 from talos_stacks.simulator.machine.pki import server_context
 from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 from talos_stacks.simulator.machine.services.kubelet import node_ips
 
 _NODES = "/api/v1/nodes"
@@ -126,7 +126,9 @@ class KubeApi:
         )
         pair = settings.kubernetes_ca.issue("kube-apiserver", [SERVER], hosts=[host for host in hosts if host])
         try:
-            return await self._http.listen(address, API_PORT, server_context(pair, settings.accepted_kubernetes_cas))
+            return await self._http.listen(
+                address, KUBERNETES_API_PORT, server_context(pair, settings.accepted_kubernetes_cas)
+            )
         except OSError:
             return None
 

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
@@ -78,8 +79,8 @@ def _members(session: ResourceContext) -> Iterator[Item]:
             "operatingSystem": spec.operating_system,
         }
         if member.role == "controlplane":
-            spec.control_plane.api_server_port = 6443
-            yaml_spec["controlPlane"] = {"port": 6443}
+            spec.control_plane.api_server_port = KUBERNETES_API_PORT
+            yaml_spec["controlPlane"] = {"port": KUBERNETES_API_PORT}
         yield Item(member.hostname, spec.SerializeToString(), json.dumps(yaml_spec))
 
 

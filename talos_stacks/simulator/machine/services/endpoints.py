@@ -9,7 +9,6 @@ from talos_stacks.simulator.machine.http import ask
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.settings import Settings
 
-API_PORT = 6443
 _SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
 
 

@@ -5,12 +5,12 @@ import ipaddress
 from typing import Any
 
 from talos_stacks.clients.talos.address_map import written
+from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.http import Answer, ask
 from talos_stacks.simulator.machine.pki import client_context, issued_by
-from talos_stacks.simulator.machine.services.endpoints import API_PORT
 from talos_stacks.simulator.machine.settings import Settings
 
 _RETRIES_PER_SECOND = 50
@@ -122,9 +122,9 @@ def servers(session: BootContext) -> list[tuple[str, int]]:
     """Return the API servers that the kubelet tries, the local one first."""
     candidates = [session.settings.endpoint]
     if session.settings.is_control_plane:
-        candidates.insert(0, (session.address, API_PORT))
+        candidates.insert(0, (session.address, KUBERNETES_API_PORT))
     if session.settings.kube_prism and session.settings.discovery:
-        candidates += [(peer.address, API_PORT) for peer in session.control_planes()]
+        candidates += [(peer.address, KUBERNETES_API_PORT) for peer in session.control_planes()]
     return [server for server in dict.fromkeys(candidates) if _is_address(server[0])] or candidates
 
 
