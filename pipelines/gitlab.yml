@@ -1,11 +1,11 @@
-# include: { local: pipelines/gitlab.yml }, and set STACKS below. pipelines/README.md says which variables it needs, and
-# how a merge request is kept from changing the jobs that hold them.
+# Use it with `include: { local: pipelines/gitlab.yml }`, and list your stacks in .stacks. pipelines/README.md describes
+# the variables, and how to keep a merge request from changing the jobs that get them.
 stages: [validate, preview, plan, apply, drift]
 
 .stacks:
   parallel:
     matrix:
-      - STACK: [prod] # the stacks of these pipelines
+      - STACK: [prod] # the stacks to preview, apply and check for drift
 
 .job:
   image: golang:1.26-trixie
@@ -14,7 +14,7 @@ stages: [validate, preview, plan, apply, drift]
   before_script:
     - apt-get update --quiet && apt-get install --quiet --yes make python3-venv
 
-# Runs what a request brings, and holds no secret.
+# Jobs that run a merge request's code. They get no secrets.
 .open:
   extends: .job
   stage: validate
@@ -28,7 +28,7 @@ stages: [validate, preview, plan, apply, drift]
       files: [requirements.txt]
     paths: [.cache]
 
-# Holds secrets, so nothing reaches it that the jobs above may have written: no cache, no artifact, no working copy.
+# Jobs with secrets. They use no cache, artifact or working copy that the jobs above could have written.
 .closed:
   extends: [.job, .stacks]
   variables:
@@ -44,13 +44,13 @@ files:
     paths: [out/]
     expire_in: 1 week
 
-# The lab is a network namespace, which a runner in a container may not make. The stack lab does without; others want
-# a runner that allows user namespaces.
+# The lab runs in a network namespace, which a containerized runner may be unable to create. The stack `lab` works
+# without one. Other stacks need a runner that allows user namespaces.
 rehearse:
   extends: .open
   parallel:
     matrix:
-      - STACK: [lab] # the stacks to bring up on simulated machines
+      - STACK: [lab] # the stacks to rehearse on simulated machines
   script:
     - make rehearse STACK="$STACK"
   artifacts:
@@ -62,16 +62,16 @@ preview:
   extends: .closed
   stage: preview
   rules:
-    # Forks get no secret, and anybody could write the program of another target branch.
+    # Forks get no secrets. Other target branches get none either, because anyone could change their code.
     - if: >-
         $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID &&
         $CI_MERGE_REQUEST_TARGET_BRANCH_NAME == $CI_DEFAULT_BRANCH
       changes: ["Pulumi.*.yaml", "patches/**/*"]
   environment: &reads
     name: preview/$STACK
-    action: access # its variables, without a deployment
+    action: access # provides the environment's variables without creating a deployment
   script:
-    # The program of the target branch, with stack files and patches of the request.
+    # Run the target branch's code with the merge request's stack files and patches.
     - git archive --format tar.gz --prefix request/ --output /tmp/request.tar.gz "$CI_COMMIT_SHA"
     - git checkout --quiet --force "$CI_MERGE_REQUEST_DIFF_BASE_SHA"
     - pipelines/run take /tmp/request.tar.gz
@@ -82,7 +82,7 @@ plan:
   stage: plan
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: ["Pulumi.*.yaml", "patches/**/*"]
+      changes: ["Pulumi.*.yaml", "patches/**/*", "talos-stacks.json"]
   resource_group: $STACK
   environment: *reads
   script:
@@ -96,10 +96,10 @@ apply:
   stage: apply
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: ["Pulumi.*.yaml", "patches/**/*"]
+      changes: ["Pulumi.*.yaml", "patches/**/*", "talos-stacks.json"]
       when: manual
   dependencies: [plan]
-  resource_group: $STACK # one after the other, also of two pipelines
+  resource_group: $STACK # one at a time, across pipelines
   interruptible: false
   environment: production/$STACK
   script:

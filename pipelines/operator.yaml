@@ -1,4 +1,4 @@
-# A stack that the Pulumi Kubernetes Operator (2.x) brings up whenever its branch changes. pipelines/README.md has the rest.
+# A stack that the Pulumi Kubernetes Operator (2.x) updates whenever its branch changes. See pipelines/README.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: talos-stacks, namespace: pulumi }
@@ -22,9 +22,9 @@ spec:
     PULUMI_CONFIG_PASSPHRASE: { type: Secret, secret: { name: prod-state, key: passphrase } }
     AWS_ACCESS_KEY_ID: { type: Secret, secret: { name: prod-state, key: accessKeyId } }
     AWS_SECRET_ACCESS_KEY: { type: Secret, secret: { name: prod-state, key: secretAccessKey } }
-  preview: true # takes effect on nothing; take it out when the previews are right
-  useLocalStackOnly: true # a misspelt name makes no second cluster
-  destroyOnFinalize: false # deleting this object leaves the cluster alone
+  preview: true # changes nothing; remove this line when the previews look right
+  useLocalStackOnly: true # so that a misspelled name does not create a second cluster
+  destroyOnFinalize: false # deleting this object does not destroy the cluster
   resyncFrequencySeconds: 3600
   workspaceTemplate:
     spec:

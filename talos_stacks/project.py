@@ -1,17 +1,31 @@
 """Locate the user's project and the data files that ship with the package."""
 
+import re
 from pathlib import Path
 
 PROJECT = "talos-stacks"
 """The project name in Pulumi.yaml, which is also the namespace of the stack config."""
-_PACKAGE = Path(__file__).resolve().parent
-DATA = _PACKAGE / "data" if (_PACKAGE / "data").is_dir() else _PACKAGE.parent
+LOCK_FILE = "talos-stacks.json"
+"""The file in which ``talos-stacks new`` and ``talos-stacks update`` record what they wrote."""
+PACKAGE = Path(__file__).resolve().parent
+"""The folder of the installed package."""
+DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent
 """The folder with the shipped patches, docs and pipelines: ``data/`` in a wheel, the root of a checkout."""
 
 
 def is_project(folder: Path) -> bool:
-    """Return whether a folder is a talos-stacks project."""
-    return (folder / "Pulumi.yaml").is_file() and (folder / "patches").is_dir()
+    """Return whether a folder is a talos-stacks project. A project does not need a patches/ folder."""
+    project_file = folder / "Pulumi.yaml"
+    if not project_file.is_file():
+        return False
+    if (folder / "patches").is_dir() or (folder / LOCK_FILE).is_file():
+        return True
+    try:
+        text = project_file.read_text(encoding="utf-8-sig", errors="replace")
+    except OSError:
+        return False
+    # With `main`, the file only points to a project elsewhere, as the lab's copy does.
+    return bool(re.search(rf"^name: *[\"']?{PROJECT}(?![\w.-])", text, re.M)) and not re.search("^main:", text, re.M)
 
 
 def find_project() -> Path:

@@ -9,6 +9,7 @@ tests. All three targets write the duration of each test to ``out/``.
 INTEGRATION = (
     # These need other programs: Kubernetes, helm, Talos's library, linters, a browser, downloaded wheels.
     "tests/cli/test_manifests.py",
+    "tests/test_project.py::test_file_history",
     "tests/migration/kubeadm/test_real_kubeadm.py",
     "tests/simulator/machine/test_kubectl.py",
     "tests/simulator/machine/test_kubernetes.py",

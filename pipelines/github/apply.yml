@@ -1,14 +1,14 @@
-# After a merge: what will be done, then exactly that, when somebody says yes (the reviewers of the environment).
+# After a merge: save a plan, then apply exactly that plan once the environment's reviewers approve it.
 name: apply
 on:
   push:
     branches: [main]
-    paths: ["Pulumi.*.yaml", "patches/**"]
+    paths: ["Pulumi.*.yaml", "patches/**", "talos-stacks.json"]
 permissions:
   contents: read
 concurrency:
   group: apply
-  cancel-in-progress: false # a run that is cut off leaves machines half way
+  cancel-in-progress: false # canceling an update would leave nodes partly updated
 
 jobs:
   plan:

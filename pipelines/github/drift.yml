@@ -1,4 +1,4 @@
-# Every night: what others have changed becomes an issue, which is closed when nothing is left of it.
+# Every night: report drift in an issue, and close the issue when the drift is gone.
 name: drift
 on:
   schedule:
@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stack: [prod] # the stacks to look at
+        stack: [prod] # the stacks to check for drift
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -1,9 +1,9 @@
-# What a pull request does to each stack, as a comment on it. The job holds secrets, so it runs the program and the
-# workflow of the target branch, and takes only stack files and patches from the request.
+# Comment on a pull request with the preview of each stack. The job has secrets, so it runs the target branch's code
+# and workflow, and takes only the stack files and patches from the pull request.
 name: preview
 on:
-  pull_request_target: # zizmor: ignore[dangerous-triggers] nothing of the request is run
-    branches: [main] # anybody could write the program of another one
+  pull_request_target: # zizmor: ignore[dangerous-triggers] no code from the pull request runs
+    branches: [main] # anyone could change the code on another branch
     paths: ["Pulumi.*.yaml", "patches/**"]
 permissions: {}
 concurrency:
@@ -12,7 +12,7 @@ concurrency:
 
 jobs:
   preview:
-    # Forks get no secret.
+    # Forks get no secrets.
     if: github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-24.04
     timeout-minutes: 30

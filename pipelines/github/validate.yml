@@ -1,4 +1,4 @@
-# Every pull request, those of forks too: no secret is in reach.
+# Validate every pull request, including those from forks. These jobs have no secrets.
 name: validate
 on:
   pull_request:
@@ -31,7 +31,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stack: [lab] # the stacks to bring up on simulated machines
+        stack: [lab] # the stacks to rehearse on simulated machines
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -45,7 +45,7 @@ jobs:
         with:
           path: ~/.cache/talos-stacks
           key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'talos_stacks/pulumi_cli/tools/*/go.sum', 'talos_stacks/simulator/tools/*/go.sum') }}
-      # The lab is a network namespace, which this runner allows nobody but root by default.
+      # The lab runs in a network namespace, which only root can create on this runner by default.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: make rehearse STACK="$STACK"
         env:

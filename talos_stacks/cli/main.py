@@ -16,7 +16,7 @@ from talos_stacks.cli.terminal import paint, say
 from talos_stacks.findings import FindingsError
 
 COMMAND_GROUPS = {
-    "Project": ("new", "doctor", "check", "manifests", "comment", "schema", "completion"),
+    "Project": ("new", "update", "doctor", "check", "manifests", "comment", "schema", "completion"),
     "Inspect": ("render", "explain", "diff", "preview", "status", "draw", "cost"),
     "Operate": ("access", "etcd", "reset", "replace", "wipe", "rotate-ca", "rotate-token", "destroy"),
     "Migrate": ("import", "export", "kubeadm"),

@@ -119,7 +119,7 @@ def project(options: argparse.Namespace) -> Path:
 
 def _project_folder(options: argparse.Namespace) -> Path:
     if options.project is not None and not is_project(options.project):
-        raise CliError(f"{options.project} is not a talos-stacks project: it needs Pulumi.yaml and patches/")
+        raise CliError(f"{options.project} is not a talos-stacks project: it needs a Pulumi.yaml named talos-stacks")
     folder = options.project or _nearest_project()
     if not is_project(folder):
         raise CliError(f"there is no project in {Path.cwd()} or above it; create one with `talos-stacks new`")

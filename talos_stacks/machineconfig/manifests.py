@@ -1,8 +1,9 @@
-"""The manifests that a stack file names, as patches: the same for all control planes."""
+"""Turn the charts and manifest folders of a stack file into patches, which are the same for all control planes."""
 
 import json
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from talos_stacks.findings import Finding, Place, nearest
 from talos_stacks.machineconfig.charts import asking, file_of, stale, without_head
@@ -13,11 +14,11 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.environment import TemplateFaultError
 from talos_stacks.topology import Topology
 
-_HEAD = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
-_OF_A_NODE = ("node is not defined", "facts is not defined")
-_OF_NO_NODE = (
-    "knows no node and no facts: all control planes have the same manifests",
-    "take what it needs from cluster",
+_HEADER = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
+_NODE_VARIABLE_ERRORS = ("node is not defined", "facts is not defined")
+_NO_NODE_VARIABLES = (
+    "cannot use node or facts, because all control planes get the same manifests",
+    "use the cluster variable instead",
 )
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
 _SECRET = re.compile(r"^ *\"?kind\"?: \"?Secret\b", re.MULTILINE)
@@ -25,64 +26,71 @@ _INDENT = " " * 8
 
 
 def manifest_patches(topology: Topology, sources: Sources) -> tuple[tuple[Patch, ...], tuple[Finding, ...]]:
-    """Return an inline manifest for each chart and each file of a folder, and what is wrong with them."""
-    found = (*_charts(topology, sources), *_folders(topology, sources))
-    patches = (each for each in found if isinstance(each, Patch))
-    return tuple(patches), tuple(each for each in found if isinstance(each, Finding))
+    """Return an inline manifest patch for each chart and each file in a manifest folder, and their errors."""
+    results = (*_chart_patches(topology, sources), *_folder_patches(topology, sources))
+    patches = tuple(result for result in results if isinstance(result, Patch))
+    return patches, tuple(result for result in results if isinstance(result, Finding))
 
 
-def _charts(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
-    kept = {source: path for path, source in sources.files(f"{MANIFESTS}/{topology.name}")}
+def _chart_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
+    renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
     for name, chart in topology.manifests.charts.items():
         source = file_of(topology, name)
         try:
-            text = sources.text(kept[source]) if source in kept else None
-        except TemplateFaultError as fault:
-            yield Finding(Place(in_patches(source), fault.line), fault.message, fault.cure)
+            text = sources.text(renderings[source]) if source in renderings else None
+        except TemplateFaultError as error:
+            yield Finding(Place(in_patches(source), error.line), error.message, error.cure)
             continue
         yield from stale(topology, name, text)
         if text is not None:
-            for title, objects, lines in _apart(name, text):
-                yield _inline(title, Patch(source, asking(objects, chart.secrets), chart.secrets, lines))
+            for title, objects, lines in _split_off_secrets(name, text):
+                yield _as_inline_manifest(title, Patch(source, asking(objects, chart.secrets), chart.secrets, lines))
 
 
-def _apart(name: str, kept: str) -> Iterator[tuple[str, str, tuple[int, ...]]]:
-    """Yield the objects of a rendering, and its Secrets as a manifest of their own: a preview shows the rest."""
-    found: dict[str, tuple[list[str], list[int]]] = {}
-    objects = without_head(kept)
-    line = kept.count("\n") - objects.count("\n") + 1
-    for each in _SEPARATOR.split(objects):
-        texts, lines = found.setdefault(f"{name}-secrets" if _SECRET.search(each) else name, ([], []))
-        texts.append(each)
-        lines.extend(range(line - bool(lines), line + each.count("\n")))
-        line += each.count("\n") + 1
-    for title, (texts, lines) in found.items():
+def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tuple[int, ...]]]:
+    """Yield the name, text and line map of a chart's manifests. Secrets get their own, so a preview shows the rest."""
+    manifests: dict[str, tuple[list[str], list[int]]] = {}
+    objects = without_head(rendering)
+    line = rendering.count("\n") - objects.count("\n") + 1
+    for document in _SEPARATOR.split(objects):
+        texts, lines = manifests.setdefault(f"{name}-secrets" if _SECRET.search(document) else name, ([], []))
+        texts.append(document)
+        lines.extend(range(line - bool(lines), line + document.count("\n")))
+        line += document.count("\n") + 1
+    for title, (texts, lines) in manifests.items():
         yield title, "---\n".join(texts), (*lines, lines[-1])
 
 
-def _folders(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
-    for index, folder in enumerate(topology.manifests.folders):
-        place = f"{MANIFESTS}/{folder}"
-        yield from sources.findings_in(place)
-        if not sources.files(place):
-            there = sorted(path.name for path in (sources.root / MANIFESTS).glob("*/"))
-            near = nearest(folder, there)
-            cure = f"write {near}" if near else f"put YAML into {in_patches(place)}/, or take it out"
-            message = f"has no manifests: {in_patches(place)}/ is empty or not there"
-            yield Finding.at(("manifests", "folders", index), folder, message, cure)
-        for path, source in sources.files(place):
+def _folder_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
+    for index, name in enumerate(topology.manifests.folders):
+        folder = f"{MANIFESTS}/{name}"
+        yield from sources.findings_in(folder)
+        if not sources.files(folder):
+            yield Finding.at(("manifests", "folders", index), name, *_empty_folder_error(name, sources))
+        for path, source in sources.files(folder):
             try:
                 patch = TemplateFile(sources, path, source).patch({"cluster": topology})
-            except TemplateFaultError as fault:
-                said = _OF_NO_NODE if fault.message.startswith(_OF_A_NODE) else (fault.message, fault.cure)
-                yield Finding(Place(in_patches(source), fault.line), *said)
+            except TemplateFaultError as error:
+                uses_node = error.message.startswith(_NODE_VARIABLE_ERRORS)
+                message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.cure)
+                yield Finding(Place(in_patches(source), error.line), message, hint)
             else:
-                yield _inline(f"{folder}-{path.name.partition('.')[0]}", patch)
+                yield _as_inline_manifest(f"{name}-{path.name.partition('.')[0]}", patch)
 
 
-def _inline(name: str, patch: Patch) -> Patch:
-    """Put a text into the configuration, and know where each of its lines came from."""
-    head, rows = _HEAD.format(name=json.dumps(name)), patch.text.split("\n")
-    text = head + "\n".join(f"{_INDENT}{row}" if row else "" for row in rows)
-    lines = (*([1] * head.count("\n")), *(patch.line(number) or 1 for number in range(1, len(rows) + 1)))
-    return Patch(patch.source, text, patch.secrets, lines)
+def _empty_folder_error(name: str, sources: Sources) -> tuple[str, str]:
+    folder = f"{MANIFESTS}/{name}"
+    if disabled := sources.disabled_in(folder):
+        files = ", ".join(map(in_patches, disabled.values()))
+        return "has no manifests: all of them are disabled", f"delete {files}, or remove the entry"
+    suggestion = nearest(name, set(sources.manifest_folders) - {name})
+    hint = f'did you mean "{suggestion}"?' if suggestion else f"add YAML files to {in_patches(folder)}/, or remove it"
+    return f"has no manifests: {in_patches(folder)}/ is empty or missing", hint
+
+
+def _as_inline_manifest(name: str, patch: Patch) -> Patch:
+    """Wrap the text in ``cluster.inlineManifests``, keeping the map to its source lines."""
+    header, rows = _HEADER.format(name=json.dumps(name)), patch.text.split("\n")
+    text = header + "\n".join(f"{_INDENT}{row}" if row else "" for row in rows)
+    lines = (*([1] * header.count("\n")), *(patch.line(number) or 1 for number in range(1, len(rows) + 1)))
+    return replace(patch, text=text, lines=lines)

@@ -1,4 +1,4 @@
-"""What comes out of a rendering."""
+"""The rendered patch."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
@@ -8,44 +8,44 @@ from talos_stacks.findings import Finding
 
 @dataclass(frozen=True)
 class Patch:
-    """One rendered file of `patches/` for one node: valid input of Talos's strategic merge.
-
-    `source` is the file's path below `patches/`. `secrets` are the names it asked for with `secret("name")`:
-    the text has placeholders for their values until they are put in. `lines` says which line of the
-    file each line of the text came from.
-    """
+    """One patch file rendered for one node, as input for Talos's strategic merge."""
 
     source: str
+    """The file's path below patches/."""
     text: str = field(repr=False)
     secrets: frozenset[str] = frozenset()
+    """The names that the file passed to ``secret()``. The text has placeholders until their values are filled in."""
     lines: tuple[int, ...] = field(default=(), repr=False)
+    """For each line of the text, the line of the file that it came from."""
     deprecations: tuple[Finding, ...] = field(default=(), repr=False, compare=False)
     """A warning for each deprecated template variable that the file used."""
+    is_built_in: bool = field(default=False, compare=False)
+    """Whether the file is in the package rather than in the project."""
 
     @property
     def file(self) -> str:
-        """The file's path below the project's folder."""
+        """The file's path in the project. For a built-in patch, this is the path that would override it."""
         return in_patches(self.source)
 
     @property
     def is_secret(self) -> bool:
-        """Whether it asks for any secret."""
+        """Whether the patch uses a secret."""
         return bool(self.secrets)
 
     def line(self, line: int | None) -> int | None:
-        """The file's line behind a line of the text; both count from 1."""
+        """Map a line of the text to its line in the file. Both start at 1."""
         if line is None or not self.lines:
             return line
         return self.lines[min(line, len(self.lines)) - 1]
 
 
 def in_patches(source: str) -> str:
-    """The path of a file below the project's folder by its path below `patches/`."""
+    """Convert a path below patches/ to a path in the project."""
     return f"patches/{source}"
 
 
 def withheld(finding: Finding, message: str, patches: Iterable[Patch]) -> Finding:
-    """The same place of one of the patches, with real secrets, in words that hold none of them."""
+    """Replace the text of a finding that may contain a secret's real value. Its location is kept."""
     names = {name for patch in patches if patch.file == finding.place.file for name in patch.secrets}
-    whose = " or ".join(sorted(names)) or "the secret"
-    return replace(finding, message=message, cure=f"give {whose} a value of the form that the patch expects", value="")
+    secret = " or ".join(sorted(names)) or "the secret"
+    return replace(finding, message=message, cure=f"set {secret} to a value in the format the patch expects", value="")

@@ -1,4 +1,4 @@
-"""Folders of patches that were left behind when a role, a zone or a node was renamed, also in the copy of a stack."""
+"""Find patch folders that were left behind when a role, zone or node was renamed, or a stack was copied."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,9 +11,9 @@ from talos_stacks.topology import Topology, TopologyError, load
 
 
 def strays(topology: Topology, project: Path) -> tuple[Finding, ...]:
-    """Return them for a stack that is looked at alone; nothing where another stack file cannot be read.
+    """Return the orphaned folders while checking a single stack, or nothing if another stack file is unreadable.
 
-    All stacks of a project have the same patches, so the others are read only where this one leaves a folder over.
+    All stacks of a project share the patches. The other stacks are read only if this one leaves a folder unused.
     """
     patches = project / "patches"
     if not any(check_names(patches, [topology])):

@@ -1,101 +1,114 @@
-"""Everything that follows from a stack file without an engine: topology, images, rendered patches, and the checks."""
+"""Build a plan from a stack file without Pulumi: load the topology, render the patches and run the checks."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import chain
 from pathlib import Path
 
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machineconfig.manifests import manifest_patches
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.render import render_what_can_be
+from talos_stacks.machineconfig.render import render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.machineconfig.unused_data import unread_data
+from talos_stacks.machineconfig.unused_data import find_unused_data
 from talos_stacks.topology import Topology, TopologyError, load
 
 
 @dataclass(frozen=True)
 class Plan:
-    """A topology without faults and what follows from it."""
+    """A valid topology with the image schematics and rendered patches of its nodes."""
 
     topology: Topology
     schematics: Mapping[str, Schematic]
     """By node name."""
     patches: Mapping[str, tuple[Patch, ...]]
-    """By node name, in the order in which they apply."""
+    """By node name, in merge order."""
     warned: tuple[Finding, ...] = field(default=(), kw_only=True)
-    """What Talos would warn of, secrets in clear, and data for no template."""
+    """The warnings about patches and machine configs."""
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """What is allowed and worth a second look."""
+        """All warnings as text, including those about the topology."""
         return tuple(map(str, (*self.topology.warnings, *self.warned)))
 
     @property
     def secrets(self) -> Mapping[str, str]:
-        """The secrets that patches ask for by name, each with the first file that does."""
-        asked: dict[str, str] = {}
+        """The name of each secret that a patch uses, with the first file that uses it."""
+        files: dict[str, str] = {}
         for patch in (patch for node in self.topology.nodes for patch in self.patches.get(node.name, ())):
             for name in sorted(patch.secrets):
-                asked.setdefault(name, patch.file)
-        return asked
+                files.setdefault(name, patch.file)
+        return files
 
     @property
     def is_complete(self) -> bool:
-        """Whether every node's patches could be rendered."""
+        """Whether the patches of every node were rendered."""
         return len(self.patches) == len(self.topology.nodes)
 
 
 class PlanError(FindingsError):
-    """A stack that is refused, with findings of the stack file, or, where it has none, of what was rendered from it.
+    """The errors in a stack file or, if that is valid, in its patches and machine configs.
 
-    `plan` is then what was made nevertheless, for whoever has something to add.
+    In the second case ``plan`` holds what could be rendered, so that callers can run further checks.
     """
 
     def __init__(self, findings: Iterable[Finding], plan: Plan | None = None) -> None:
-        """Take everything that is wrong, in the order in which it is to be read."""
         super().__init__(findings)
         self.plan = plan
 
 
 def make_plan(raw_cluster: object, *, patches: Path) -> Plan:
-    """Load the value of a stack file's key `cluster`, render the files below `patches`, and check what came out.
+    """Load the stack file's ``cluster`` value, render its patches and check the result.
 
-    Placeholders stand for secrets, so that nothing in the plan is one. Raises PlanError with every fault.
+    ``patches`` is the project's patches/ folder, which need not exist. The plan has placeholders instead of secrets.
+    Raises PlanError with every error.
     """
+    return plan_from_sources(raw_cluster, Sources(patches))
+
+
+def plan_from_sources(raw_cluster: object, sources: Sources) -> Plan:
+    """Like ``make_plan``, for a given selection of patch files."""
     try:
         topology = load(raw_cluster)
     except TopologyError as error:
         raise PlanError(error.findings) from None
-    return checked_plan(*unchecked_plan(topology, patches), patches)
-
-
-def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Plan:
-    """Check what `unchecked_plan` has returned; raises PlanError with every fault."""
-    from talos_stacks.machineconfig.checks import check_all  # a look at a cluster mostly goes without
-
-    topology = plan.topology
-    checked = check_all(topology, plan.patches, complete=not findings)
-    deprecations = dict.fromkeys(chain.from_iterable(patch.deprecations for patch in chain(*plan.patches.values())))
-    plan = replace(plan, warned=(*deprecations, *checked.warnings, *unread_data(topology, patches)))
-    if found := (*findings, *checked.found):
-        raise PlanError(found, plan)
-    return plan
+    return _check(*_render(topology, sources), sources)
 
 
 def unchecked_plan(topology: Topology, root: Path) -> tuple[Plan, tuple[Finding, ...]]:
-    """Return a plan to compare machines with, never to apply, and what could not be rendered."""
-    schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
-    rendered, findings = render_stack(topology, root)
-    return Plan(topology, schematics, rendered), findings
+    """Return a plan and its rendering errors. Use the plan to compare with running nodes, and never apply it."""
+    return _render(topology, Sources(root))
+
+
+def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Plan:
+    """Check the result of ``unchecked_plan``. Raises PlanError with every error."""
+    return _check(plan, findings, Sources(patches))
 
 
 def render_stack(topology: Topology, root: Path) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...]]:
-    """Return the patches of each node that can be rendered, those of manifests too, and what is wrong with the rest."""
-    rendered, findings = render_what_can_be(topology, root=root)
-    manifests, of_manifests = manifest_patches(topology, Sources(root))
+    """Return the patches and manifests of each node that renders, and the rendering errors."""
+    plan, findings = unchecked_plan(topology, root)
+    return dict(plan.patches), findings
+
+
+def _render(topology: Topology, sources: Sources) -> tuple[Plan, tuple[Finding, ...]]:
+    schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
+    patches, findings, warnings = render_nodes(topology, sources)
+    manifests, manifest_findings = manifest_patches(topology, sources)
     for node in topology.controlplanes:
-        if node.name in rendered:
-            rendered[node.name] += manifests
-    return rendered, findings + of_manifests
+        if node.name in patches:
+            patches[node.name] += manifests
+    warnings += tuple(warning for patch in manifests for warning in patch.deprecations)
+    return Plan(topology, schematics, patches, warned=warnings), findings + manifest_findings
+
+
+def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:
+    from talos_stacks.machineconfig.checks import check_all  # slow to import, and `status` rarely needs it
+
+    topology = plan.topology
+    checked = check_all(topology, plan.patches, complete=not findings, sources=sources)
+    warnings = (*sources.warnings, *plan.warned, *checked.warnings, *find_unused_data(topology, sources))
+    plan = replace(plan, warned=warnings)
+    if errors := (*findings, *checked.found):
+        raise PlanError(errors, plan)
+    return plan

@@ -1,4 +1,4 @@
-"""The patches of one node: the files of its levels, rendered, in the order in which Talos merges them."""
+"""Render the patches of each node, in the order in which Talos merges them."""
 
 import re
 from dataclasses import dataclass
@@ -10,106 +10,112 @@ from talos_stacks.machineconfig.model import Patch, in_patches
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.context import context
-from talos_stacks.machineconfig.templates.deprecated import deprecation_warnings, record_use
+from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
 from talos_stacks.machineconfig.templates.environment import TemplateFaultError, render
 from talos_stacks.machineconfig.templates.limits import RefusedError
 from talos_stacks.topology import Node, Topology
 
-_KEY = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
-"""The name of a secret: a key that needs no quotes, neither in a shell nor in the stack file."""
-_SAME: tuple[int, ...] = ()
-"""The lines of a text that is the file itself."""
+_SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
+"""A config key that needs no quotes in a shell or in the stack file."""
 
 
-def render_what_can_be(topology: Topology, *, root: Path) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...]]:
-    """The patches of the nodes that can be rendered from the files below `root`, by the nodes' names.
+def render_nodes(
+    topology: Topology, sources: Sources
+) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...], tuple[Finding, ...]]:
+    """Return the patches of each node that renders, by node name, then the errors and the warnings.
 
-    With them what is wrong with the other nodes and with stray files; what is wrong for several is said once.
+    An error that affects several nodes is reported once.
     """
     patches: dict[str, tuple[Patch, ...]] = {}
     findings: list[Finding] = []
-    sources = Sources(root)
+    warnings: list[Finding] = []
     for node in topology.nodes:
         rendered = render_node(topology, node, sources)
         findings += rendered.findings
-        if not rendered.faults:
+        warnings += rendered.warnings
+        if not rendered.template_errors:
             patches[node.name] = rendered.patches
-    return patches, said_once(findings)
+    return patches, said_once(findings), tuple(dict.fromkeys(warnings))
 
 
 @dataclass(frozen=True)
-class Rendered:
-    """What one node gets, the stray files in its levels, and what is wrong with the files that it gets."""
+class RenderedNode:
+    """The patches of one node, and the errors from rendering them."""
 
     patches: tuple[Patch, ...]
-    misplaced: tuple[Finding, ...]
-    faults: tuple[Finding, ...]
+    layout_errors: tuple[Finding, ...]
+    template_errors: tuple[Finding, ...]
+    warnings: tuple[Finding, ...]
+    """Deprecated variables, also in the files that rendered to nothing."""
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """Everything that is wrong."""
-        return (*self.misplaced, *self.faults)
+        """All errors."""
+        return (*self.layout_errors, *self.template_errors)
 
 
-def render_node(topology: Topology, node: Node, sources: Sources) -> Rendered:
-    """The patches of a node, the widest level first; later ones win.
+def render_node(topology: Topology, node: Node, sources: Sources) -> RenderedNode:
+    """Render the patches of a node, from the most general layer to the most specific, with placeholders for secrets.
 
-    Placeholders take the place of the secrets that they ask for. Files that render to nothing or to comments alone are
-    left out: Talos takes an empty patch for an error.
+    A file that renders to nothing or only to comments is left out, because Talos rejects an empty patch.
     """
-    misplaced: list[Finding] = list(sources.findings)
-    faults: list[Finding] = []
+    layout_errors: list[Finding] = list(sources.findings)
+    template_errors: list[Finding] = []
     patches: list[Patch] = []
-    values = context(topology, node)
+    variables = context(topology, node)
+    own_variables = {**variables, "facts": Format1Facts(topology, node)} if sources.is_format_1 else variables
     for folder in levels(topology, node):
-        misplaced.extend(sources.findings_in(folder))
+        layout_errors.extend(sources.findings_in(folder))
         for path, source in sources.files(folder):
             try:
-                patches.append(TemplateFile(sources, path, source).patch(values))
-            except TemplateFaultError as fault:
-                sources.note(path, fault)
-                place = Place(in_patches(source), fault.line, nodes=(node.name,))
-                faults.append(Finding(place, fault.message, fault.cure))
-    said = tuple(patch for patch in patches if _says_something(patch.text))
-    return Rendered(said, tuple(misplaced), tuple(faults))
+                file = TemplateFile(sources, path, source)
+                patches.append(file.patch(variables if sources.is_built_in(path) else own_variables))
+            except TemplateFaultError as error:
+                sources.remember_error(path, error)
+                place = Place(in_patches(source), error.line, nodes=(node.name,))
+                template_errors.append(Finding(place, error.message, error.cure))
+    non_empty = tuple(patch for patch in patches if _has_content(patch.text))
+    warnings = tuple(warning for patch in patches for warning in patch.deprecations)
+    return RenderedNode(non_empty, tuple(layout_errors), tuple(template_errors), warnings)
 
 
 class TemplateFile:
-    """One file for one node, and the names of the secrets that it asks for on the way."""
+    """One rendering of one file. Records the secrets that the file uses."""
 
     def __init__(self, sources: Sources, path: Path, source: str) -> None:
-        """Read nothing yet; ``source`` is the path below the root."""
         self._sources, self._path, self._source = sources, path, source
-        self._asked: set[str] = set()
+        self._secrets: set[str] = set()
 
-    def patch(self, values: dict[str, object]) -> Patch:
-        """Render it where it is a template. Raises TemplateFaultError."""
-        text, lines = self._sources.text(self._path), _SAME
+    def patch(self, variables: dict[str, object]) -> Patch:
+        """Return the file as a patch, rendered if it is a template. Raises TemplateFaultError."""
+        text = self._sources.text(self._path)
+        lines: tuple[int, ...] = ()
         deprecations: tuple[Finding, ...] = ()
         if self._path.suffix == ".j2":
-            extra = {"secret": self.secret, "include": self._sources.included}
-            self._sources.check(self._path)
+            functions = {"secret": self.secret, "include": self._sources.included}
+            self._sources.raise_known_error(self._path)
             with record_use() as used:
-                rendered, lines = render(text, self._source, {**values, **extra})
+                rendered, lines = render(text, self._source, {**variables, **functions})
             deprecations = deprecation_warnings(used, in_patches(self._source), text)
             text = rendered
-        # Talos takes a patch of one word without a line's end for the name of a file.
+        # Talos treats a single word without a trailing newline as a file name.
         text = text if text.endswith("\n") else f"{text}\n"
-        return Patch(self._source, text, frozenset(self._asked), lines, deprecations)
+        is_built_in = self._sources.is_built_in(self._path)
+        return Patch(self._source, text, frozenset(self._secrets), lines, deprecations, is_built_in)
 
     def secret(self, name: str) -> str:
-        """Return a placeholder for a secret, and remember its name."""
+        """Return a placeholder for a secret, and record its name."""
         if not isinstance(name, str) or not name:
-            raise RefusedError("asks for a secret without naming it", 'write secret("name")')
-        if not _KEY.fullmatch(name):
-            cure = "use letters, digits, - and _, and begin with a letter"
-            raise RefusedError(f"asks for the secret {name!r}, which cannot be a configuration key", cure)
-        self._asked.add(name)
+            raise RefusedError("calls secret() without a name", 'write secret("name")')
+        if not _SECRET_NAME.fullmatch(name):
+            hint = "use letters, digits, - and _, and start with a letter"
+            raise RefusedError(f"uses the secret {name!r}, which is not a valid config key", hint)
+        self._secrets.add(name)
         return placeholder(name)
 
 
-def _says_something(text: str) -> bool:
-    """Whether there is anything but comments, blank lines and document separators."""
+def _has_content(text: str) -> bool:
+    """Return whether the text has more than comments, blank lines and document separators."""
     return any(
         line.strip() and not line.lstrip().startswith("#") and not _is_separator(line) for line in text.splitlines()
     )

@@ -1,71 +1,186 @@
-"""The files below `patches/`, each looked for and read once, however many nodes are rendered from them."""
+"""The patch files of a project: its own, plus the built-in patches that it neither overrides nor disables."""
 
-from collections.abc import Callable
-from functools import cache, cached_property, partial
+import shutil
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cache, cached_property
 from pathlib import Path
 
-from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.layers import check_folder, check_root, files
+from talos_stacks.findings import Finding, FindingsError, Place, nearest
+from talos_stacks.machineconfig.built_in import (
+    built_in_patches,
+    check_release,
+    patch_id,
+    uses_built_in_patches,
+)
+from talos_stacks.machineconfig.layers import MANIFESTS, check_folder, check_root, disabling_files, files
+from talos_stacks.machineconfig.model import in_patches
 from talos_stacks.machineconfig.templates.environment import TemplateFaultError
 from talos_stacks.machineconfig.templates.limits import LARGEST, RefusedError
+from talos_stacks.project import LOCK_FILE
+from talos_stacks.project_lock import ProjectLock, read_lock
 
 
 class Sources:
-    """The files as they were when they were first asked for."""
+    """The patch files of a project. Each is listed and read once, however many nodes are rendered.
+
+    A ``source`` is a path below patches/, whether the file is in the project or built in.
+    """
 
     findings_in: Callable[[str], tuple[Finding, ...]]
-    """What lies in a level and would be passed over."""
+    """Return the errors in the layout of one folder."""
     files: Callable[[str], tuple[tuple[Path, str], ...]]
-    """The patches of a level by name, each with its path below the root."""
+    """Return the path and source of each patch that applies in one folder, sorted by name."""
+    own_files: Callable[[str], dict[str, Path]]
+    """Return the project's own patches in one folder, by source."""
+    disabled_in: Callable[[str], Mapping[str, str]]
+    """Return the sources of the ``.disabled`` files in one folder, by the id of the patch that they disable."""
     text: Callable[[Path], str]
-    """The text of a file; raises TemplateFaultError."""
+    """Return the text of a file. Raises TemplateFaultError."""
     included: Callable[[str], str]
-    """A file as it is: nothing in it is rendered or expanded. Raises RefusedError and TemplateFaultError."""
+    """Return a file for ``include()``, without rendering it. Raises RefusedError and TemplateFaultError."""
 
-    def __init__(self, root: Path) -> None:
-        """Nothing is read yet."""
+    def __init__(self, root: Path, *, lock: ProjectLock | None = None, disabled: Collection[str] = ()) -> None:
+        """Use the patches in ``root``, which need not exist.
+
+        Args:
+            root: The project's patches/ folder.
+            lock: Replaces the project's lock file.
+            disabled: The sources of ``.disabled`` files to assume in addition to those in ``root``.
+        """
         self.root = root
-        self.findings_in = cache(lambda folder: tuple(check_folder(root, folder)))
-        self.files = cache(partial(_files, root))
+        self._lock_errors: tuple[Finding, ...] = ()
+        try:
+            self._lock = lock or read_lock(root.parent)
+        except FindingsError as error:
+            self._lock, self._lock_errors = ProjectLock(), error.findings
+        self.inherits = uses_built_in_patches(root, self._lock)
+        """Whether the built-in patches apply."""
+        self._built_in = built_in_patches() if self.inherits else {}
+        self._obsolete = frozenset(self._lock.obsolete_patches if self._lock else ())
+        self._assumed_disabled = disabled
+        self._template_errors: dict[Path, TemplateFaultError] = {}
+        self.findings_in = cache(lambda folder: (*check_folder(root, folder), *self._check_disabled(folder)))
+        self.own_files = cache(self._own_files)
+        self.files = cache(self._merged_files)
+        self.disabled_in = cache(self._disabled)
         self.text = cache(_read)
-        self.included = cache(partial(_include, root))
-        self._refused: dict[Path, TemplateFaultError] = {}
+        self.included = cache(self._include)
 
     @cached_property
     def findings(self) -> tuple[Finding, ...]:
-        """What lies below the root and no node would read."""
-        return tuple(check_root(self.root))
+        """The errors in the lock file and in the top-level layout of patches/."""
+        return (*self._lock_errors, *check_root(self.root))
 
-    def note(self, path: Path, fault: TemplateFaultError) -> None:
-        """Remember what is wrong with a template for every node alike."""
-        if fault.always:
-            self._refused[path] = fault
+    @cached_property
+    def is_format_1(self) -> bool:
+        """Whether the project's network patch tells a single port from a bond by ``not facts.link``, as it once did."""
+        path = self.own_files("all").get("all/20-network.yaml.j2")
+        try:
+            return path is not None and "facts.interface and not facts.link" in self.text(path)
+        except TemplateFaultError:  # reported when the file is rendered
+            return False
 
-    def check(self, path: Path) -> None:
-        """Raise what is wrong with a template for every node alike, if that is known: trying it again takes time."""
-        if path in self._refused:
-            raise self._refused[path]
+    @property
+    def warnings(self) -> tuple[Finding, ...]:
+        """Warnings about patches from another release."""
+        return tuple(check_release(self.root, self._lock, inherits=self.inherits))
+
+    @property
+    def templates(self) -> list[Path]:
+        """Every template of the project, and the built-in templates if they apply."""
+        return [*sorted(self.root.rglob("*.j2")), *(path for path in self._built_in.values() if path.suffix == ".j2")]
+
+    @property
+    def manifest_folders(self) -> list[str]:
+        """The names of the folders in manifests/."""
+        built_in = (path.parent for source, path in self._built_in.items() if source.startswith(f"{MANIFESTS}/"))
+        return sorted({path.name for path in (*(self.root / MANIFESTS).glob("*/"), *built_in)})
+
+    def is_built_in(self, path: Path) -> bool:
+        """Return whether a file that ``files`` returned comes from the package."""
+        return path in self._built_in_paths
+
+    def is_replaced(self, source: str) -> bool:
+        """Return whether the project overrides or disables the built-in patch at a path."""
+        folder = _folder_of(source)
+        return patch_id(source) in (*map(patch_id, self.own_files(folder)), *self.disabled_in(folder))
+
+    def copy_to(self, root: Path) -> None:
+        """Copy the project's patches to a scratch project's ``root``, where the same built-in patches then apply."""
+        if self.root.is_dir():
+            shutil.copytree(self.root, root)
+        lock = ProjectLock(uses_built_in_patches=self.inherits, obsolete_patches=sorted(self._obsolete))
+        (root.parent / LOCK_FILE).write_text(lock.text(), encoding="utf-8")
+
+    def remember_error(self, path: Path, error: TemplateFaultError) -> None:
+        """Remember a template's error if it does not depend on the node."""
+        if error.always:
+            self._template_errors[path] = error
+
+    def raise_known_error(self, path: Path) -> None:
+        """Raise the remembered error of a template, if any. Rendering it again could be slow."""
+        if path in self._template_errors:
+            raise self._template_errors[path]
+
+    @cached_property
+    def _built_in_paths(self) -> frozenset[Path]:
+        return frozenset(self._built_in.values())
+
+    def _source(self, path: Path) -> str:
+        return path.relative_to(self.root).as_posix()
+
+    def _own_files(self, folder: str) -> dict[str, Path]:
+        sources = {self._source(path): path for path in files(self.root, folder)}
+        return {source: path for source, path in sources.items() if source not in self._obsolete}
+
+    def _merged_files(self, folder: str) -> tuple[tuple[Path, str], ...]:
+        built_in = ((source, path) for source, path in self._built_in.items() if _folder_of(source) == folder)
+        inherited = {source: path for source, path in built_in if not self.is_replaced(source)}
+        disabled = self.disabled_in(folder)
+        merged = sorted((self.own_files(folder) | inherited).items())
+        return tuple((path, source) for source, path in merged if patch_id(source) not in disabled)
+
+    def _disabled(self, folder: str) -> Mapping[str, str]:
+        sources = (*map(self._source, disabling_files(self.root, folder)), *self._assumed_disabled)
+        return {patch_id(source): source for source in sources if _folder_of(source) == folder}
+
+    def _check_disabled(self, folder: str) -> Iterator[Finding]:
+        if not (disabled := self.disabled_in(folder)):
+            return
+        built_in = {patch_id(source): source for source in built_in_patches()}
+        own = {patch_id(source): source for source in self.own_files(folder)} if self.inherits else {}
+        for name, source in disabled.items():
+            place = Place(in_patches(source))
+            if name not in built_in:
+                suggestion = nearest(name, built_in, cutoff=0.8)
+                hint = f'did you mean "{built_in[suggestion]}.disabled"?' if suggestion else "remove this file"
+                yield Finding(place, "there is no built-in patch with this path", hint)
+            elif name in own:
+                message = f"disables the built-in patch that {in_patches(own[name])} overrides"
+                yield Finding(place, message, "remove one of the two files")
+
+    def _include(self, name: str) -> str:
+        root = self.root.resolve()
+        if Path(name).is_absolute():
+            raise RefusedError(f"includes a file by an absolute path: {name}", "use a path relative to patches/")
+        try:
+            path = (root / name).resolve()
+        except (OSError, RuntimeError, ValueError):  # a symlink loop, or an invalid file name
+            raise RefusedError(f"includes a file that cannot be found: {name}", "correct the name") from None
+        if not path.is_relative_to(root):
+            raise RefusedError(f"includes a file outside patches/: {name}", "move the file to patches/manifests/")
+        source = path.relative_to(root).as_posix()
+        if source in self._built_in and (source in self._obsolete or not path.exists()):
+            path = self._built_in[source]
+        if not path.is_file():
+            siblings = _siblings(root, path)
+            hint = f"that folder has {', '.join(siblings)}" if siblings else "use a path relative to patches/"
+            raise RefusedError(f"includes a file that does not exist: {name}", hint)
+        return _read(path).rstrip("\n")
 
 
-def _files(root: Path, folder: str) -> tuple[tuple[Path, str], ...]:
-    return tuple((path, path.relative_to(root).as_posix()) for path in files(root, folder))
-
-
-def _include(root: Path, name: str) -> str:
-    """A file as it is: nothing in it is rendered or expanded. Raises RefusedError and TemplateFaultError."""
-    root = root.resolve()
-    if Path(name).is_absolute():
-        raise RefusedError(f"includes a file by its whole path: {name}", "name it as it is called below patches/")
-    try:
-        path = (root / name).resolve()
-    except (OSError, RuntimeError, ValueError):  # links in a circle, a name that no file can have
-        raise RefusedError(f"includes a file that cannot be found: {name}", "correct the name") from None
-    if not path.is_relative_to(root):
-        raise RefusedError(f"includes a file outside patches/: {name}", "move the file to patches/manifests/")
-    if not path.is_file():
-        cure = f"there is {', '.join(_near(root, name)) or 'nothing to include'} below patches/"
-        raise RefusedError(f"includes a file that does not exist: {name}", cure)
-    return _read(path).rstrip("\n")
+def _folder_of(source: str) -> str:
+    return source.rpartition("/")[0]
 
 
 def _read(path: Path) -> str:
@@ -79,6 +194,6 @@ def _read(path: Path) -> str:
         raise TemplateFaultError(None, f"cannot be read: {error.strerror}", "make it readable") from None
 
 
-def _near(root: Path, name: str) -> list[str]:
-    folder = (root / name).parent
+def _siblings(root: Path, missing: Path) -> list[str]:
+    folder = root if missing == root else missing.parent
     return sorted(path.relative_to(root).as_posix() for path in folder.glob("*") if path.is_file())[:5]

@@ -17,6 +17,7 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
+from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project import DATA, PROJECT
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator import control, plugins
@@ -172,7 +173,7 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     names = {**PLATFORM_SECRETS.get(stack.platform, {}), **dict.fromkeys(stack.passphrases, "{value}")}
     if not stack.cluster:
         return names
-    for template in (*sorted((root / "patches").rglob("*.j2")), stack.path):  # chart values use secret() too
+    for template in (*Sources(root / "patches").templates, stack.path):  # chart values use secret() too
         for name in _SECRET_CALL.findall(template.read_text()):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
     return names

@@ -75,6 +75,6 @@ def test_stray_patch_folder_is_reported_once_for_all_stacks(checkout: Path, run:
     code, out, _ = run("check")
     assert code == 2
     assert out.splitlines()[:3] == ["copy: no findings", "lab: no findings", "no stack: 1 finding"]
-    assert out.splitlines()[3].startswith("  patches/platform/vmware: no node reads a folder called vmware;")
+    assert out.splitlines()[3].startswith("  patches/platform/vmware: unknown folder vmware;")
     (checkout / "Pulumi.copy.yaml").unlink()
     assert run("check")[1].startswith("lab: 1 finding\n  patches/platform/vmware")

@@ -128,9 +128,10 @@ def test_patches_for_unknown_nodes_zones_and_roles_are_reported(checkout: Path, 
     assert out.splitlines() == [
         "lab: no findings",
         "no stack: 3 findings",
-        "  patches/role/sistem: no stack has a role called sistem; call it system, or take it out",
-        "  patches/zone/dc1: no stack has a zone called dc1; take it out",
-        "  patches/node/lab-worker-1: no stack has a node called lab-worker-1; call it lab-worker-01, or take it out",
+        "  patches/role/sistem: no stack has a role called sistem; rename it to system, or remove it",
+        "  patches/zone/dc1: no stack has a zone called dc1; remove it",
+        "  patches/node/lab-worker-1: no stack has a node called lab-worker-1;"
+        " rename it to lab-worker-01, or remove it",
     ]
     code, out, _ = run("check", "--output", "json")
     assert [(item["stack"], item["file"]) for item in json.loads(out)["findings"]] == [

@@ -1,9 +1,10 @@
-"""`new`: from nothing to a stack that a preview takes."""
+"""`talos-stacks new`."""
 
 import io
 import json
 import os
 import pty
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -14,6 +15,7 @@ import yaml
 
 from talos_stacks.cli.new.files import project_files
 from tests.cli.conftest import ROOT, Run
+from tests.pipelines.gitlab import commit, git
 
 MACHINES = {
     "controlplanes": "10.20.0.111 10.20.0.112 10.20.0.113",
@@ -39,32 +41,32 @@ PLATFORMS = {
 }
 
 
-def given(platform: str, **more: str) -> list[str]:
-    answers = {**MACHINES, **PLATFORMS[platform], **more}
+def arguments(platform: str, **overrides: str) -> list[str]:
+    answers = {**MACHINES, **PLATFORMS[platform], **overrides}
     if platform == "scaleway":
         del answers["network.vip"]
     return [
         "--platform",
         platform,
-        *(word for place, value in answers.items() for word in ("--set", f"{place}={value}")),
+        *(word for key, value in answers.items() for word in ("--set", f"{key}={value}")),
     ]
 
 
 @pytest.fixture(autouse=True)
-def nobody_is_there(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def no_terminal(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO())
     monkeypatch.setenv("NO_COLOR", "1")
     monkeypatch.chdir(tmp_path)
 
 
 @pytest.mark.parametrize("platform", PLATFORMS)
-def test_a_new_project_has_nothing_wrong_and_says_what_comes_next(platform: str, tmp_path: Path, run: Run) -> None:
-    code, out, err = run("new", "mine", *given(platform))
+def test_new_project_is_valid_and_prints_next_steps(platform: str, tmp_path: Path, run: Run) -> None:
+    code, out, err = run("new", "mine", *arguments(platform))
     assert (code, err) == (0, "")
     assert "make rehearse STACK=mine" in out
     project = tmp_path / "mine"
     code, out, err = run("check", "--project", str(project), "--without-secrets")
-    assert (code, out) == (0, "mine: nothing is wrong\n")
+    assert (code, out) == (0, "mine: no findings\n")
     assert not [line for line in err.splitlines() if "no stack" in line]
     cluster = yaml.safe_load((project / "Pulumi.mine.yaml").read_text())["config"]["talos-stacks:cluster"]
     assert [node["name"] for node in cluster["nodes"]] == [
@@ -72,21 +74,47 @@ def test_a_new_project_has_nothing_wrong_and_says_what_comes_next(platform: str,
         "mine-worker-01",
     ]
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
-    assert not list((project / "patches").glob("node/*")), "of the machines of somebody else's stack"
+    assert [path.name for path in (project / "patches").iterdir()] == ["README.md"]
 
 
-def test_a_project_is_to_the_engine_what_the_checkout_is(run: Run, tmp_path: Path) -> None:
+def test_project_file_matches_the_checkout(run: Run, tmp_path: Path) -> None:
     assert run("new", "template", "--empty")[0] == 0
     ours, theirs = (yaml.safe_load((folder / "Pulumi.yaml").read_text()) for folder in (ROOT, tmp_path / "template"))
     assert ours == theirs
     assert not list((tmp_path / "template").glob("Pulumi.*.yaml")) and not (tmp_path / "template/.venv").exists()
 
 
+def test_project_without_patches_folder_supports_every_offline_command(run: Run, tmp_path: Path) -> None:
+    run("new", "mine", *arguments("bare-metal"))
+    project = tmp_path / "mine"
+    shutil.rmtree(project / "patches")
+    git(project, "init", "--quiet")
+    commit(project)
+    assert run("check", "--project", "mine") == (0, "mine: no findings\n", "")
+    assert run("render", "--project", "mine")[0] == 0
+    _, out, _ = run("explain", "mine-worker-01", "HostnameConfig:hostname", "--project", "mine")
+    assert "patches/all/10-hostname.yaml.j2:6 (built in)" in out
+    assert run("diff", "--from-rev", "HEAD", "--project", "mine")[0] == 0
+    (project / "patches/all").mkdir(parents=True)
+    (project / "patches/all/31-kubeprism.yaml").write_text("machine: {features: {kubePrism: {port: 7446}}}\n")
+    code, out, _ = run("diff", "--from-rev", "HEAD", "--project", "mine")
+    assert code == 2 and "machine.features.kubePrism.port: 7445 -> 7446" in out
+
+
+def test_project_gets_the_manual_without_examples() -> None:
+    docs = {name for name in project_files() if name.startswith("docs/")}
+    pages = {
+        path.relative_to(ROOT).as_posix() for pattern in ("*.md", "*.png") for path in ROOT.glob(f"docs/**/{pattern}")
+    }
+    assert {page for page in pages if not page.startswith("docs/examples/")} <= docs
+    assert not [name for name in docs if name.startswith("docs/examples/")]
+
+
 WHEEL = "https://git.example.net/releases/v0.1.0/talos_stacks-0.1.0-py3-none-any.whl"
 
 
 @pytest.mark.parametrize(
-    ("origin", "named"),
+    ("origin", "requirement"),
     [
         (None, "talos-stacks==0.1.0"),
         ({"url": WHEEL, "archive_info": {"hashes": {"sha256": "12ab"}}}, f"talos-stacks @ {WHEEL}#sha256=12ab"),
@@ -97,101 +125,104 @@ WHEEL = "https://git.example.net/releases/v0.1.0/talos_stacks-0.1.0-py3-none-any
         ),
     ],
 )
-def test_a_project_takes_the_program_from_where_it_was_installed(
-    origin: dict[str, object] | None, named: str, monkeypatch: pytest.MonkeyPatch
+def test_requirement_points_to_the_install_source(
+    origin: dict[str, object] | None, requirement: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    said = None if origin is None else json.dumps(origin)
-    installed = SimpleNamespace(version="0.1.0", read_text={"direct_url.json": said}.get)
+    recorded = None if origin is None else json.dumps(origin)
+    installed = SimpleNamespace(version="0.1.0", read_text={"direct_url.json": recorded}.get)
     monkeypatch.setattr("importlib.metadata.distribution", lambda _: installed)
-    assert project_files()["requirements.txt"].splitlines()[0] == named
+    assert project_files()["requirements.txt"].decode().splitlines()[0] == requirement
 
 
-def test_another_stack_joins_the_first_and_touches_nothing_else(run: Run, tmp_path: Path) -> None:
-    run("new", "mine", *given("bare-metal"))
+def test_adding_a_stack_changes_no_other_file(run: Run, tmp_path: Path) -> None:
+    run("new", "mine", *arguments("bare-metal"))
+    (tmp_path / "mine/patches/all").mkdir()
     (tmp_path / "mine/patches/all/70-mine.yaml").write_text("machine: {sysctls: {vm.swappiness: '1'}}\n")
     (tmp_path / "mine/README.md").write_text("ours\n")
-    more = {"name": "second", "controlplanes": "10.30.0.111", "workers": "none", "network.vip": "10.30.0.5"}
-    assert run("new", "mine", *given("bare-metal", **more))[0] == 0
+    overrides = {"name": "second", "controlplanes": "10.30.0.111", "workers": "none", "network.vip": "10.30.0.5"}
+    assert run("new", "mine", *arguments("bare-metal", **overrides))[0] == 0
     assert (tmp_path / "mine/README.md").read_text() == "ours\n"
-    assert run("check", "--project", "mine")[1] == "mine: nothing is wrong\nsecond: nothing is wrong\n"
+    assert run("check", "--project", "mine")[1] == "mine: no findings\nsecond: no findings\n"
 
 
-def test_all_that_is_missing_is_said_at_once_and_nothing_is_written(run: Run, tmp_path: Path) -> None:
+def test_all_missing_values_are_reported_together(run: Run, tmp_path: Path) -> None:
     code, _, err = run("new", "mine", "--platform", "proxmox", "--set", "controlplanes=10.0.0.111")
     assert code == 1
     assert err.splitlines() == [
-        "error: these answers are missing:",
-        "  --set network.vip=…: a free address in it, at which the control planes answer for Kubernetes",
-        "  --set platform.endpoint=…: the URL of Proxmox VE's API, such as https://pve.example.internal:8006",
+        "error: these values are missing or invalid:",
+        "  --set network.vip=…: a free address in the subnet for the Kubernetes API VIP",
+        "  --set platform.endpoint=…: the Proxmox VE API URL, such as https://pve.example.internal:8006",
     ]
     assert not (tmp_path / "mine").exists()
 
 
-def test_what_cannot_be_right_is_refused_and_nothing_is_written(run: Run, tmp_path: Path) -> None:
-    code, _, err = run("new", "mine", *given("proxmox", **{"network.vip": "10.20.0.111", "nodes.memory": "much"}))
+def test_invalid_stack_writes_nothing(run: Run, tmp_path: Path) -> None:
+    code, _, err = run("new", "mine", *arguments("proxmox", **{"network.vip": "10.20.0.111", "nodes.memory": "1"}))
     assert code == 1
-    assert "nodes[0].memory: much" in err
+    assert "nodes[0].memory: 1" in err
     assert not (tmp_path / "mine").exists()
 
 
 @pytest.mark.parametrize(
-    ("answers", "said"),
+    ("answers", "error"),
     [
-        ({"controlplanes": "fd00::11"}, "--set controlplanes=fd00::11: fd00::11 is no IPv4 address;"),
-        ({"platform.kind": "bare-metal"}, "platform.kind is bare-metal and proxmox: say it once"),
+        ({"controlplanes": "fd00::11"}, "--set controlplanes=fd00::11: fd00::11 is not an IPv4 address;"),
+        ({"nodes.memory": "8G"}, "--set nodes.memory=8G: 8G is not a whole number;"),
+        ({"platform.kind": "bare-metal"}, "platform.kind is set to both bare-metal and proxmox; set it once"),
     ],
 )
-def test_an_answer_that_cannot_be_one_is_said_at_its_place(answers: dict[str, str], said: str, run: Run) -> None:
-    code, _, err = run("new", "mine", *given("proxmox", **answers))
-    assert code == 1 and said in err
+def test_invalid_answer_is_reported_with_its_key(answers: dict[str, str], error: str, run: Run) -> None:
+    code, _, err = run("new", "mine", *arguments("proxmox", **answers))
+    assert code == 1 and error in err
 
 
-def test_vms_at_low_addresses_get_ids_that_proxmox_takes(run: Run, tmp_path: Path) -> None:
-    assert run("new", "mine", *given("proxmox", controlplanes="10.20.0.11", workers="10.20.0.121"))[0] == 0
+def test_low_addresses_get_valid_proxmox_vm_ids(run: Run, tmp_path: Path) -> None:
+    assert run("new", "mine", *arguments("proxmox", controlplanes="10.20.0.11", workers="10.20.0.121"))[0] == 0
     cluster = yaml.safe_load((tmp_path / "mine/Pulumi.mine.yaml").read_text())["config"]["talos-stacks:cluster"]
     assert [node.get("vmId") for node in cluster["nodes"]] == [1011, None]
 
 
-def test_a_stack_that_is_there_is_replaced_only_by_force(run: Run, tmp_path: Path) -> None:
-    assert run("new", "mine", *given("bare-metal"))[0] == 0
-    other = given("bare-metal", workers="none")
+def test_existing_stack_is_replaced_only_with_force(run: Run, tmp_path: Path) -> None:
+    assert run("new", "mine", *arguments("bare-metal"))[0] == 0
+    other = arguments("bare-metal", workers="none")
     code, _, err = run("new", "mine", *other)
-    assert code == 1 and "nothing was written: these files differ; replace them with --force" in err
+    assert code == 1 and "nothing was written: these files differ; overwrite them with --force" in err
     assert run("new", "mine", *other, "--force")[0] == 0
     code, _, err = run("new", "mine", "--empty")
-    assert (code, err) == (1, "error: mine is a project already; nothing was written\n")
+    assert (code, err) == (
+        1,
+        "error: mine is already a project; nothing was written. To update it, run talos-stacks update\n",
+    )
 
 
-@pytest.mark.parametrize("answer", ["colour=red", "network.vip"])
-def test_an_answer_to_no_question_is_refused(answer: str, run: Run) -> None:
+@pytest.mark.parametrize("answer", ["color=red", "network.vip"])
+def test_unknown_key_is_rejected(answer: str, run: Run) -> None:
     code, _, err = run("new", "mine", "--platform", "proxmox", "--set", answer)
     assert code == 1
-    assert err.startswith(
-        f"error: {answer}: an answer is PLACE=VALUE; the places are apiServer.loadBalancers, controlplanes,"
-    )
+    assert err.startswith(f"error: {answer}: expected KEY=VALUE; valid keys: apiServer.loadBalancers, controlplanes,")
 
 
-def test_a_folder_with_other_things_is_left_alone(run: Run, tmp_path: Path) -> None:
+def test_non_empty_folder_is_rejected(run: Run, tmp_path: Path) -> None:
     (tmp_path / "mine").mkdir()
     (tmp_path / "mine/thesis.txt").write_text("")
-    assert run("new", "mine", *given("bare-metal")) == (
+    assert run("new", "mine", *arguments("bare-metal")) == (
         1,
         "",
-        "error: mine is neither empty nor a project: name a new folder\n",
+        "error: mine is neither empty nor a project; choose a new folder\n",
     )
 
 
-def test_a_person_is_asked_and_may_correct_what_was_wrong(tmp_path: Path) -> None:
-    ours, theirs = pty.openpty()
+def test_interactive_user_can_correct_an_invalid_stack(tmp_path: Path) -> None:
+    controller, terminal = pty.openpty()
     command = [sys.executable, "-m", "talos_stacks.cli", "new", str(tmp_path / "home")]
-    # The second control plane's address is the VIP's; the second time only that is typed again.
+    # The worker has the address of the VIP. The second round changes only that answer.
     first = ["baremetal", "bare-metal", "", "10.0.0.11", "10.0.0.5", "", "", "10.0.0.5", "", DISK]
     second = ["", "", "", "none", "", "", "", "", ""]
-    with subprocess.Popen(command, cwd=ROOT, stdin=theirs, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
-        os.write(ours, "".join(f"{line}\n" for line in (*first, *second)).encode())
+    with subprocess.Popen(command, cwd=ROOT, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        os.write(controller, "".join(f"{line}\n" for line in (*first, *second)).encode())
         out, err = process.communicate(timeout=60)
     assert process.returncode == 0, err.decode()
-    assert "This cannot be right:" in err.decode() and "10.0.0.5" in err.decode()
+    assert "The stack is invalid:" in err.decode() and "10.0.0.5" in err.decode()
     assert b"home/Pulumi.home.yaml; next, in that folder:" in out
     cluster = yaml.safe_load((tmp_path / "home/Pulumi.home.yaml").read_text())["config"]["talos-stacks:cluster"]
     assert [node["address"] for node in cluster["nodes"]] == ["10.0.0.11"]

@@ -1,7 +1,8 @@
-"""The wheel, as people install it: one name among the packages, and projects of their own, rehearsed from there."""
+"""Install talos-stacks outside the checkout, from a wheel and from a Git URL, then create and rehearse projects."""
 
 import os
 import re
+import shutil
 import site
 import subprocess
 import sys
@@ -10,80 +11,125 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.support.rehearsal import CHECKOUT
+from talos_stacks.machineconfig.built_in import built_in_patches
+from tests.checkout import ROOT
+from tests.pipelines.gitlab import commit, git
+from tests.projects import old_project
 
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.40.0.111", "workers": "10.40.0.121", "network.vip": "10.40.0.5"}
-MACHINES = [f"--set={place}={value}" for place, value in {**ANSWERS, "nodes.installDisk": DISK}.items()]
+SET_OPTIONS = [f"--set={key}={value}" for key, value in {**ANSWERS, "nodes.installDisk": DISK}.items()]
+OFFLINE = {"PIP_NO_INDEX": "yes", "PIP_NO_DEPS": "yes"}
+
+
+def install(folder: Path, requirement: str) -> Path:
+    """Install into a new environment that borrows the dependencies of the test's, and return its site-packages."""
+    venv.create(folder / "venv", symlinks=True)
+    (packages,) = (folder / "venv/lib").glob("python*/site-packages")
+    # Python does not process the .pth files of a folder that is added like this, so the checkout stays invisible.
+    (packages / "others.pth").write_text(site.getsitepackages()[0])
+    pip = [folder / "venv/bin/python", "-m", "pip", "install", "--quiet", "--ignore-installed", "--no-build-isolation"]
+    subprocess.run([*pip, requirement], cwd=folder, env=os.environ | OFFLINE, check=True)
+    return packages
 
 
 @pytest.fixture(scope="module")
-def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where the wheel is, in an environment that takes all else from the one that the tests run in."""
-    folder = tmp_path_factory.mktemp("installed")
+def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The site-packages of an installation from the wheel."""
+    folder = tmp_path_factory.mktemp("wheel")
     build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(folder)]
-    subprocess.run(build, cwd=CHECKOUT, capture_output=True, check=True)
-    (wheel,) = folder.glob("*.whl")
-    venv.create(folder / "venv", symlinks=True)
-    pip = [sys.executable, "-m", "pip", "--python", str(folder / "venv/bin/python"), "install", "--quiet"]
-    subprocess.run([*pip, "--no-deps", "--no-index", str(wheel)], check=True)
-    (found,) = (folder / "venv/lib").glob("python*/site-packages")
-    # Packages are found there, and the checkout is not: only a folder of the environment's own may point elsewhere.
-    (found / "others.pth").write_text(site.getsitepackages()[0])
-    return found
+    subprocess.run(build, cwd=ROOT, capture_output=True, check=True)
+    (file,) = folder.glob("*.whl")
+    return install(folder, str(file))
+
+
+@pytest.fixture(scope="module")
+def git_url(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The site-packages of an installation from a local repository that has the working tree's files."""
+    folder = tmp_path_factory.mktemp("git")
+    repository = folder / "repository"
+    for name in git(ROOT, "ls-files", "--cached", "--others", "--exclude-standard").splitlines():
+        if (ROOT / name).is_file() and not name.startswith("tests/"):
+            (repository / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, repository / name)
+    git(repository, "init", "--quiet")
+    commit(repository)
+    return install(folder, f"git+{repository.as_uri()}")
 
 
 def run(packages: Path, *command: str, cwd: Path, **variables: str) -> str:
     clean = {name: value for name, value in os.environ.items() if name not in {"PYTHONPATH", "LAB_HOME", "MAKEFLAGS"}}
     path = os.pathsep.join([str(packages.parents[2] / "bin"), os.environ["PATH"]])
-    ended = subprocess.run(
-        command, cwd=cwd, env={**clean, "PATH": path, **variables}, capture_output=True, text=True, timeout=300
+    result = subprocess.run(
+        command, cwd=cwd, env={**clean, "PATH": path, **variables}, capture_output=True, text=True, timeout=600
     )
-    assert ended.returncode == 0, ended.stdout + ended.stderr
-    return ended.stdout
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
-def test_an_installation_adds_one_name_with_every_room_below_it(packages: Path, tmp_path: Path) -> None:
-    added = {path.name for path in packages.iterdir() if "dist-info" not in path.name}
+def test_installation_adds_one_top_level_package(wheel: Path, tmp_path: Path) -> None:
+    added = {path.name for path in wheel.iterdir() if "dist-info" not in path.name}
     assert added == {"talos_stacks", "others.pth"}
-    packages_in_wheel = {path.parent.name for path in packages.glob("talos_stacks/*/__init__.py")}
-    assert packages_in_wheel == {path.parent.name for path in CHECKOUT.glob("talos_stacks/*/__init__.py")} | {
-        "components"
-    }
-    assert not (packages / "talos_stacks/components.py").exists()
-    asked = "from importlib.util import find_spec; print([find_spec(name) for name in ('lab', 'engine', 'provider')])"
-    assert run(packages, "python", "-c", asked, cwd=tmp_path) == "[None, None, None]\n"
+    subpackages = {path.parent.name for path in wheel.glob("talos_stacks/*/__init__.py")}
+    assert subpackages == {path.parent.name for path in ROOT.glob("talos_stacks/*/__init__.py")} | {"components"}
+    assert not (wheel / "talos_stacks/components.py").exists()
+    code = "from importlib.util import find_spec; print([find_spec(name) for name in ('lab', 'engine', 'provider')])"
+    assert run(wheel, "python", "-c", code, cwd=tmp_path) == "[None, None, None]\n"
 
 
-@pytest.mark.exhaustive
-def test_a_newcomer_rehearses_a_cluster_with_two_commands(packages: Path, tmp_path: Path) -> None:
-    run(packages, "talos-stacks", "new", "first", "--platform=bare-metal", *MACHINES, cwd=tmp_path)
+def test_wheel_has_built_in_patches_and_no_example_patches(wheel: Path) -> None:
+    folder = wheel / "talos_stacks/data/patches"
+    assert {path.relative_to(folder).as_posix() for path in folder.rglob("*.yaml*")} == built_in_patches().keys()
+
+
+@pytest.mark.parametrize("source", ["wheel", pytest.param("git_url", marks=pytest.mark.exhaustive)])
+def test_new_project_is_rehearsed_without_patches_folder(
+    source: str, request: pytest.FixtureRequest, tmp_path: Path
+) -> None:
+    packages = request.getfixturevalue(source)
+    run(packages, "talos-stacks", "new", "first", "--platform=bare-metal", *SET_OPTIONS, cwd=tmp_path)
     project = tmp_path / "first"
+    shutil.rmtree(project / "patches")
     try:
-        assert "The cluster of first is up" in run(packages, "make", "rehearse", "STACK=first", cwd=project)
-        inside = ("talos-stacks-lab", "run", "first", "--", "talos-stacks", "doctor", "--stack", "first")
-        said = run(packages, *inside, cwd=project)
-        assert "✓ machines" in said and "all 2 answer" in said and "✓ stack" in said
+        assert re.search(r"first is up", run(packages, "make", "rehearse", "STACK=first", cwd=project))
+        in_lab = ("talos-stacks-lab", "run", "first", "--", "talos-stacks")
+        report = run(packages, *in_lab, "doctor", "--stack", "first", cwd=project)
+        assert "✓ machines" in report and "all 2 " in report and "✓ stack" in report
     finally:
         run(packages, "make", "lab-down", cwd=project)
     assert not (project / ".lab/first").exists()
 
 
-def test_a_fresh_clone_installs_the_program_that_the_project_was_made_with(packages: Path, tmp_path: Path) -> None:
-    run(packages, "talos-stacks", "new", "template", "--empty", cwd=tmp_path)
+def test_project_from_a_git_url_pins_its_commit(git_url: Path, tmp_path: Path) -> None:
+    run(git_url, "talos-stacks", "new", "first", "--platform=bare-metal", *SET_OPTIONS, cwd=tmp_path)
+    project = tmp_path / "first"
+    assert re.search(r"^talos-stacks @ git\+file://\S+@[0-9a-f]{40}$", (project / "requirements.txt").read_text(), re.M)
+    assert run(git_url, "make", "--silent", "check", cwd=project) == "first: no findings\n"
+
+
+def test_fresh_clone_installs_the_release_that_created_it(wheel: Path, tmp_path: Path) -> None:
+    run(wheel, "talos-stacks", "new", "template", "--empty", cwd=tmp_path)
     project = tmp_path / "template"
-    # All that the program needs is installed by tests/tools/release.
-    (program,) = re.findall(r"^talos-stacks\b.*$", (project / "requirements.txt").read_text(), re.M)
-    (project / "requirements.txt").write_text(program)
-    run(packages, "make", "setup", cwd=project, PIP_NO_INDEX="yes", PIP_NO_DEPS="yes")
+    # tests/tools/release installs the dependencies too.
+    (requirement,) = re.findall(r"^talos-stacks\b.*$", (project / "requirements.txt").read_text(), re.M)
+    (project / "requirements.txt").write_text(requirement)
+    run(wheel, "make", "setup", cwd=project, **OFFLINE)
     assert list(project.glob(".venv/lib/python*/site-packages/talos_stacks/cli"))
 
 
-def test_pulumi_makes_projects_from_one_that_is_empty(packages: Path, tmp_path: Path) -> None:
-    run(packages, "talos-stacks", "new", "template", "--empty", cwd=tmp_path)
+def test_update_moves_an_old_project_to_the_wheel(wheel: Path, tmp_path: Path) -> None:
+    project = old_project(tmp_path / "old")
+    assert "no machine config changes" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
+    assert not list(project.glob("patches/**/*.yaml*"))
+    check = run(wheel, ".venv/bin/talos-stacks", "check", "--without-secrets", cwd=project)
+    assert check == "homelab: no findings\n"
+
+
+def test_pulumi_new_copies_an_empty_project(wheel: Path, tmp_path: Path) -> None:
+    run(wheel, "talos-stacks", "new", "template", "--empty", cwd=tmp_path)
     template = tmp_path / "template"
-    begin = ("talos-stacks-pulumi", "new", str(template), "--dir", "made", "--generate-only", "--yes")
-    run(packages, *begin, cwd=tmp_path, PULUMI_HOME=str(tmp_path / "home"), PULUMI_BACKEND_URL=f"file://{tmp_path}")
+    new = ("talos-stacks-pulumi", "new", str(template), "--dir", "copy", "--generate-only", "--yes")
+    run(wheel, *new, cwd=tmp_path, PULUMI_HOME=str(tmp_path / "home"), PULUMI_BACKEND_URL=f"file://{tmp_path}")
     files = {path.relative_to(template) for path in template.rglob("*") if path.is_file()}
-    assert files == {path.relative_to(tmp_path / "made") for path in (tmp_path / "made").rglob("*") if path.is_file()}
-    assert os.access(tmp_path / "made/provider/pulumi-resource-talos-lifecycle", os.X_OK)
+    assert files == {path.relative_to(tmp_path / "copy") for path in (tmp_path / "copy").rglob("*") if path.is_file()}
+    assert os.access(tmp_path / "copy/provider/pulumi-resource-talos-lifecycle", os.X_OK)

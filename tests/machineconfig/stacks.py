@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.checks.waivers import waived
 from talos_stacks.machineconfig.plan import render_stack
 from talos_stacks.machineconfig.render import render_node as rendered_node
 from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.project_lock import ProjectLock
 from talos_stacks.topology import Node, Topology, load
 
 PATCHES = Path(__file__).parents[2] / "patches"
@@ -124,7 +125,7 @@ class RenderingError(FindingsError):
 
 def render_node(topology: Topology, node: Node, *, root: Path) -> tuple[Patch, ...]:
     """Render a node's patches, or raise RenderingError."""
-    result = rendered_node(topology, node, Sources(root))
+    result = rendered_node(topology, node, Sources(root, lock=ProjectLock(uses_built_in_patches=False)))
     if result.findings:
         raise RenderingError(result.findings)
     return result.patches

@@ -48,7 +48,7 @@ def test_built_in_document_can_be_deleted_in_its_layer(tmp_path: Path) -> None:
     rule = "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: kubernetes-api\n$patch: delete\n"
     firewall = {"talosApi": ["10.9.0.0/24"], "kubernetesApi": ["10.9.0.0/24"]}
     refused = refused_and_warned(tmp_path, {"all/70-x.yaml": rule}, firewall=firewall)[0]
-    assert {line.rpartition(" ")[2] for line in refused} == {"[firewall-locks-out]"}
+    assert {line.rpartition(" ")[2] for line in refused} == {"[firewall-locks-out]", "[unapplied-firewall]"}
 
 
 def test_load_balancer_exclusion_label_can_be_deleted_everywhere(tmp_path: Path) -> None:

@@ -100,7 +100,8 @@ def test_stack_firewall_passes_until_a_patch_narrows_it(tmp_path: Path) -> None:
 
 def test_deleting_a_stack_firewall_rule_is_rejected(tmp_path: Path) -> None:
     delete = "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: talos-api\n$patch: delete\n"
-    (line,) = refused_and_warned(tmp_path, {"node/cp1/70-x.yaml": delete}, **FIREWALL)[0]
+    line, lost_key = refused_and_warned(tmp_path, {"node/cp1/70-x.yaml": delete}, **FIREWALL)[0]
+    assert lost_key.startswith("patches/node/cp1/70-x.yaml (cp1): stack key firewall.talosApi does not reach")
     assert "the default action blocks operators in 10.1.0.0/16 from the Talos API (50000/tcp)" in line
 
 

@@ -10,6 +10,7 @@ from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.machineconfig.redaction import IN_BUNDLE as SECRETS
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.machineconfig.stacks import (
@@ -30,6 +31,7 @@ from tests.topology.stacks import clusters
 TESTED_ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses"),
+    *SETTINGS,
 }
 """Checks without an entry in mutations.yaml, because they need a special setup. They have their own tests."""
 DNS_ENDPOINT = {"endpoint": "https://k8s.example.net:6443"}
@@ -302,7 +304,7 @@ def test_render_error_on_one_node_hides_no_other_errors(tmp_path: Path) -> None:
 
 def test_stray_file_hides_no_other_errors(tmp_path: Path) -> None:
     first, second = faults(tmp_path, {**TAINT, "all/notes.txt": ""})
-    assert "notes.txt is not the name of a patch" in first and second.endswith("[worker-taint]")
+    assert "notes.txt is not a valid patch name" in first and second.endswith("[worker-taint]")
 
 
 @pytest.mark.parametrize("value", ['{{ secret("pw") }}', "{{ secret('pw') }}", "{% for a in b %}"])

@@ -1,4 +1,4 @@
-"""Patches for a node that no stack of the project has, as after it was renamed, are told at its preview."""
+"""A preview reports patch folders for nodes that no stack has, as after a rename."""
 
 from pathlib import Path
 
@@ -25,31 +25,31 @@ def write(project: Path, cluster: object) -> None:
     (project / "Pulumi.other.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}))
 
 
-def said(project: Path) -> list[str]:
-    return [str(each) for each in strays(load(valid()), project)]
+def orphans(project: Path) -> list[str]:
+    return [str(finding) for finding in strays(load(valid()), project)]
 
 
-def test_a_folder_of_another_stack_is_none_of_nobody(project: Path) -> None:
-    assert said(project) == []
+def test_folder_of_another_stack_is_not_orphaned(project: Path) -> None:
+    assert orphans(project) == []
 
 
-def test_a_folder_that_a_renamed_node_left_behind_is_told(project: Path) -> None:
+def test_folder_of_a_renamed_node_is_reported(project: Path) -> None:
     (project / "patches/node/cp-01").rename(project / "patches/node/cp-1")
-    (line,) = said(project)
-    assert line.startswith("patches/node/cp-1: no stack has a node called cp-1; call it cp-01")
+    (line,) = orphans(project)
+    assert line.startswith("patches/node/cp-1: no stack has a node called cp-1; rename it to cp-01")
 
 
-def test_nothing_is_said_beside_a_stack_file_that_cannot_be_read(project: Path) -> None:
+def test_nothing_is_reported_if_another_stack_is_unreadable(project: Path) -> None:
     (project / "patches/node/cp-01").rename(project / "patches/node/cp-1")
     for broken in ({}, {"name": "half"}, ["no cluster"]):
         write(project, broken)
-        assert said(project) == []
+        assert orphans(project) == []
     (project / "Pulumi.other.yaml").write_text("config: [")
-    assert said(project) == []
+    assert orphans(project) == []
 
 
 @pytest.mark.parametrize("image", ["gpu", "default"])
-def test_a_renamed_copy_of_a_node_is_known_by_its_special_image(image: str, tmp_path: Path) -> None:
+def test_renamed_node_copy_is_detected_by_its_image(image: str, tmp_path: Path) -> None:
     original, copy = valid(), valid()
     for cluster, name in ((original, "theirs"), (copy, "mine")):
         cluster["images"] = {"default": {}, image: {"extensions": ["siderolabs/amdgpu"]}}
@@ -61,6 +61,6 @@ def test_a_renamed_copy_of_a_node_is_known_by_its_special_image(image: str, tmp_
         "patches/node/theirs: does not apply to mine of demo, which has the same image gpu; copy it to"
         " patches/node/mine, or put only a .gitkeep there if that node needs none of it"
     )
-    assert [str(each) for each in strays(load(copy), tmp_path)] == ([warning] if image == "gpu" else [])
+    assert [str(finding) for finding in strays(load(copy), tmp_path)] == ([warning] if image == "gpu" else [])
     (tmp_path / "patches/node/mine").mkdir()
     assert strays(load(copy), tmp_path) == ()

@@ -75,10 +75,16 @@ def test_patch_cannot_leave_a_mirror_without_its_path(settings: str, message: st
     assert line.startswith("patches/all/70-x.yaml:1 (cp1, w1): ") and message in line
 
 
-@pytest.mark.parametrize("settings", ["overridePath: true", f"endpoints: ['{MIRROR}/v2/other']", "$patch: delete"])
-def test_mirror_with_a_path_or_deleted_mirror_passes(settings: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("settings", ["overridePath: true", f"endpoints: ['{MIRROR}/v2/other']"])
+def test_mirror_with_a_path_passes(settings: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
     assert refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH) == ((), ())
+
+
+def test_deleting_a_stack_file_mirror_is_rejected(tmp_path: Path) -> None:
+    files = {"all/70-x.yaml": MIRRORS % "$patch: delete"}
+    (line,), _ = refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH)
+    assert line.endswith("[unapplied-registries]")
 
 
 def test_duplicate_url_with_a_password_is_hidden(tmp_path: Path) -> None:

@@ -1,3 +1,5 @@
+"""Rendering the patches of a node."""
+
 import os
 from pathlib import Path
 
@@ -16,7 +18,7 @@ def texts(root: Path, **changes: object) -> list[str]:
     return [patch.text for patch in rendered(stack(**changes), "cp1", root)]
 
 
-def test_levels_come_in_the_order_all_type_role_zone_platform_node(tmp_path: Path) -> None:
+def test_layers_apply_from_all_to_node(tmp_path: Path) -> None:
     folders = ["node/cp1", "platform/proxmox", "zone/dc1", "role/controlplane", "controlplane", "all"]
     folders += ["worker", "role/worker", "zone/dc2", "node/w1"]
     write(tmp_path, {f"{folder}/10-a.yaml": f"machine: {{env: {{a: {folder}}}}}\n" for folder in folders})
@@ -33,9 +35,7 @@ def test_levels_come_in_the_order_all_type_role_zone_platform_node(tmp_path: Pat
     ]
 
 
-def test_a_role_of_ones_own_is_a_line_in_the_table_and_a_folder_of_patches(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_custom_role_gets_its_own_layer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(ROLES, "storage", Role("storage", "worker", "storage nodes"))
     files = [f"{folder}/10-a.yaml.j2" for folder in ("all", "worker", "role/storage", "role/worker", "controlplane")]
     write(tmp_path, dict.fromkeys(files, "machine: {env: {a: {{ node.role }}-{{ node.machine_type }}}}\n"))
@@ -49,23 +49,23 @@ def test_a_role_of_ones_own_is_a_line_in_the_table_and_a_folder_of_patches(
     assert [patch.source for patch in rendered(topology, "w1", tmp_path)][-1] == "role/worker/10-a.yaml.j2"
 
 
-def test_the_number_in_front_decides_the_order_inside_a_level(tmp_path: Path) -> None:
+def test_number_orders_patches_within_a_layer(tmp_path: Path) -> None:
     write(tmp_path, {"all/20-a.yaml": "machine: {}\n", "all/03-z.yaml.j2": "machine: {}\n", "all/10-m.yaml": "a: b\n"})
     sources = [patch.source for patch in rendered(stack(), "cp1", tmp_path)]
     assert sources == ["all/03-z.yaml.j2", "all/10-m.yaml", "all/20-a.yaml"]
 
 
-def test_a_missing_folder_is_no_error(tmp_path: Path) -> None:
+def test_missing_folder_is_not_an_error(tmp_path: Path) -> None:
     assert rendered(stack(), "cp1", tmp_path / "nothing") == ()
 
 
-def test_a_file_without_j2_is_taken_verbatim(tmp_path: Path) -> None:
+def test_plain_file_is_used_verbatim(tmp_path: Path) -> None:
     text = "# {{ x }} ${HOME} $patch\nmachine:\n  env: {a: '{% y', b: off, c: 010, d: 2024-01-01}\n"
     write(tmp_path, {"all/10-a.yaml": text})
     assert texts(tmp_path) == [text]
 
 
-def test_a_template_is_rendered_and_nothing_else_of_it_changes(tmp_path: Path) -> None:
+def test_rendering_changes_only_template_expressions(tmp_path: Path) -> None:
     write(
         tmp_path,
         {"all/10-a.yaml.j2": "machine:\n  env: {a: {{ node.name }}, b: off, c: 'bc:24:11:aa:00:01', d: $HOME}\n"},
@@ -73,7 +73,7 @@ def test_a_template_is_rendered_and_nothing_else_of_it_changes(tmp_path: Path) -
     assert texts(tmp_path) == ["machine:\n  env: {a: cp1, b: off, c: 'bc:24:11:aa:00:01', d: $HOME}\n"]
 
 
-def test_several_documents_stand_in_one_file(tmp_path: Path) -> None:
+def test_file_can_hold_several_documents(tmp_path: Path) -> None:
     text = "machine: {}\n---\napiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\n"
     write(tmp_path, {"all/10-a.yaml": text})
     assert texts(tmp_path) == [text]
@@ -82,17 +82,17 @@ def test_several_documents_stand_in_one_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "text", ["", "\n", "# nothing for this role\n", "{% if false %}a: b{% endif %}\n", "---\n# a\n---\n"]
 )
-def test_what_renders_to_nothing_or_to_comments_is_left_out(tmp_path: Path, text: str) -> None:
+def test_empty_or_comment_only_patch_is_left_out(tmp_path: Path, text: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": text})
     assert texts(tmp_path) == []
 
 
-def test_a_patch_ends_with_the_end_of_a_line_so_that_no_one_takes_it_for_a_file(tmp_path: Path) -> None:
+def test_patch_always_ends_with_a_newline(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml": "machine:{}"})
     assert texts(tmp_path) == ["machine:{}\n"]
 
 
-def test_an_undefined_variable_names_file_line_variable_and_node(tmp_path: Path) -> None:
+def test_undefined_variable_error_has_file_line_and_node(tmp_path: Path) -> None:
     write(tmp_path, {"controlplane/10-x.yaml.j2": "machine:\n  network:\n    a: [{{ node.ip6 }}/64]\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert (finding.place.file, finding.place.line, finding.place.nodes) == (
@@ -106,25 +106,25 @@ def test_an_undefined_variable_names_file_line_variable_and_node(tmp_path: Path)
 @pytest.mark.parametrize(
     ("expression", "message"),
     [
-        ("node.adress", "node has no adress (near it: address)"),
-        ("nodes.name", "nodes is not defined (near it: node)"),
-        ("cluster.network.namservers", "cluster.network has no namservers (near it: nameservers)"),
-        ("node.data.sit", "node.data has no sit (near it: site)"),
+        ("node.adress", 'node has no adress (did you mean "address"?)'),
+        ("nodes.name", 'nodes is not defined (did you mean "node"?)'),
+        ("cluster.network.namservers", 'cluster.network has no namservers (did you mean "nameservers"?)'),
+        ("node.data.sit", 'node.data has no sit (did you mean "site"?)'),
     ],
 )
-def test_a_known_name_that_is_near_is_suggested(tmp_path: Path, expression: str, message: str) -> None:
+def test_similar_variable_name_is_suggested(tmp_path: Path, expression: str, message: str) -> None:
     write(tmp_path, {"all/10-x.yaml.j2": f"a: {{{{ {expression} }}}}\n"})
     node = {"name": "cp1", "role": "controlplane", "address": "192.168.1.121", "data": {"site": "a"}}
     topology = stack(nodes=[node | {"cores": 4, "memory": 8192, "diskSize": 40}])
     assert refused(topology, "cp1", tmp_path)[0].message == message
 
 
-TOO_LARGE = f"makes more than the {LARGEST} characters that a patch may have"
-TOO_LONG = f"takes more than the {STEPS} steps that a patch may have"
+TOO_LARGE = f"produces more than the patch limit of {LARGEST} characters"
+TOO_LONG = f"takes more than the template limit of {STEPS} steps"
 
 
 @pytest.mark.parametrize("text", ["{{ 'ab' * 3 }}", "{{ 2 ** 6 }}", "{{ 6 * 7 }}", "{{ 7 % 4 }}"])
-def test_small_sums_are_done(tmp_path: Path, text: str) -> None:
+def test_small_arithmetic_is_allowed(tmp_path: Path, text: str) -> None:
     write(tmp_path, {"all/10-x.yaml.j2": f"a: {text}\n"})
     results = {"ababab", "64", "42", "3"}
     assert texts(tmp_path)[0].removeprefix("a: ").strip() in results
@@ -133,18 +133,18 @@ def test_small_sums_are_done(tmp_path: Path, text: str) -> None:
 @pytest.mark.parametrize(
     ("template", "line", "message"),
     [
-        ("a: 1\nb: {{ node.zone }}\n", 2, "node.zone has no value here"),
-        ("a: {{ cluster.network.nodes }}\n", 1, "cluster.network.nodes is more than one value"),
-        ("a: {{ cluster.network }}\n", 1, "cluster.network is no text"),
+        ("a: 1\nb: {{ node.zone }}\n", 2, "node.zone has no value"),
+        ("a: {{ cluster.network.nodes }}\n", 1, "cluster.network.nodes is a list or a map"),
+        ("a: {{ cluster.network }}\n", 1, "cluster.network has no text form"),
         ("a: {{ node.name + 1 }}\n", 1, "node.name + 1 fails (TypeError)"),
         ("a: 1\n{% if x %}\n{% endif %}\n", 2, "x is not defined"),
         ("a: {{ .Values }}\n", 1, "unexpected '.'"),
-        ('{% include "all/10-x.yaml.j2" %}\n', 1, "include reads another file as a template"),
+        ('{% include "all/10-x.yaml.j2" %}\n', 1, "include would load another file as a template"),
         ("a: 1\n{{ 1 / 0 }}\n", 2, "1 / 0 fails (ZeroDivisionError)"),
         ("a: 1\n{{ 'x' * 10**10 }}\n", 2, f"'x' * 10**10 {TOO_LARGE}"),
         ("{{ 10**9 * [node.name] }}\n", 1, f"10**9 * [node.name] {TOO_LARGE}"),
         ("{{ 9 ** 9999999 }}\n", 1, f"9 ** 9999999 {TOO_LARGE}"),
-        ("{{ '%99999999d' % 1 }}\n", 1, "'%99999999d' % 1 formats a text"),
+        ("{{ '%99999999d' % 1 }}\n", 1, "'%99999999d' % 1 uses % formatting"),
         ("{% for i in range(10 ** 8) %}\n{% endfor %}\n", 1, f"for i in range(10 ** 8) {TOO_LONG}"),
         (
             "{% for i in range(9000) %}{% for j in range(9000) %}\n  - {{ j }}\n{% endfor %}{% endfor %}\n",
@@ -153,16 +153,14 @@ def test_small_sums_are_done(tmp_path: Path, text: str) -> None:
         ),
     ],
 )
-def test_what_a_template_cannot_write_is_refused_with_its_line(
-    tmp_path: Path, template: str, line: int | None, message: str
-) -> None:
+def test_template_error_has_its_line(tmp_path: Path, template: str, line: int | None, message: str) -> None:
     write(tmp_path, {"all/10-x.yaml.j2": template})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert finding.place.line == line
     assert finding.message == message
 
 
-def test_every_fault_of_a_node_is_said_at_once(tmp_path: Path) -> None:
+def test_all_errors_of_a_node_are_reported_together(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": "{{ x }}", "all/note.txt": "", "controlplane/10-b.yaml.j2": "{{ y }}"})
     assert [finding.place.file for finding in refused(stack(), "cp1", tmp_path)] == [
         "patches/all/note.txt",
@@ -171,60 +169,60 @@ def test_every_fault_of_a_node_is_said_at_once(tmp_path: Path) -> None:
     ]
 
 
-def test_a_fault_of_several_nodes_is_said_once_with_their_names(tmp_path: Path) -> None:
+def test_error_shared_by_nodes_is_reported_once(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": "{{ x }}"})
     topology = stack()
     with pytest.raises(RenderingError) as error:
         render_cluster(topology, root=tmp_path)
     assert str(error.value) == (
-        "patches/all/10-a.yaml.j2:1 (cp1, w1): x is not defined; a template knows node, cluster, facts, secret, include"
+        "patches/all/10-a.yaml.j2:1 (cp1, w1): x is not defined; available names: node, cluster, facts, secret, include"
     )
 
 
-def test_numbers_and_flags_are_written_as_yaml_has_them(tmp_path: Path) -> None:
+def test_numbers_and_booleans_render_as_yaml(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": "a: {{ node.cores }}\nb: {{ 1.5 }}\nc: {{ cluster.network.discovery }}\n"})
     assert [patch.text for patch in rendered(stack(), "cp1", tmp_path)] == ["a: 4\nb: 1.5\nc: true\n"]
 
 
 @pytest.mark.parametrize("name", ["network.yaml", "1-network.yaml", "10-network.yml", "10_network.yaml", "10-Net.yaml"])
-def test_a_file_that_is_not_named_like_a_patch_is_refused(tmp_path: Path, name: str) -> None:
+def test_invalid_patch_name_is_rejected(tmp_path: Path, name: str) -> None:
     write(tmp_path, {f"all/{name}": "machine: {}\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert finding.message == f"{name} is not the name of a patch"
+    assert finding.message == f"{name} is not a valid patch name"
     assert "NN-domain.yaml" in finding.cure
 
 
-def test_a_folder_that_no_node_reads_is_refused(tmp_path: Path) -> None:
+def test_unknown_folder_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"controlplanes/10-a.yaml": "machine: {}\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert str(finding) == "patches/controlplanes: no node reads a folder called controlplanes; call it controlplane"
+    assert str(finding) == "patches/controlplanes: unknown folder controlplanes; rename it to controlplane"
 
 
 @pytest.mark.parametrize("name", ["10-a.yaml", "node/10-a.yaml.j2", "zone/a.yml", "notes.txt", "platform/a"])
-def test_a_file_beside_the_levels_is_refused_with_the_levels(tmp_path: Path, name: str) -> None:
+def test_file_outside_the_layers_is_rejected(tmp_path: Path, name: str) -> None:
     write(tmp_path, {name: "machine: {}\n", "README.md": "", "node/README.md": ""})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert str(finding) == (
-        f"patches/{name}: is a file that no node reads; move it to a level: all/, controlplane/, worker/,"
+        f"patches/{name}: this file applies to no node; move it to all/, controlplane/, worker/,"
         " role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
     )
 
 
-def test_a_platform_that_there_is_not_is_refused(tmp_path: Path) -> None:
+def test_unknown_platform_folder_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"platform/baremetal/10-a.yaml": "machine: {}\n", "platform/bare-metal/10-a.yaml": "a: b\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert str(finding) == "patches/platform/baremetal: no node reads a folder called baremetal; call it bare-metal"
+    assert str(finding) == "patches/platform/baremetal: unknown folder baremetal; rename it to bare-metal"
 
 
 @pytest.mark.parametrize("place", ["all/10-a.yaml", "node/w1", "controlplane"])
-def test_a_link_to_nothing_is_refused(tmp_path: Path, place: str) -> None:
+def test_broken_symlink_is_rejected(tmp_path: Path, place: str) -> None:
     (tmp_path / place).parent.mkdir(exist_ok=True)
     (tmp_path / place).symlink_to(tmp_path / "nothing")
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert (finding.place.file, finding.message) == (f"patches/{place}", "is a link to something that is not there")
+    assert (finding.place.file, finding.message) == (f"patches/{place}", "is a broken symlink")
 
 
-def test_what_is_no_file_and_links_in_a_circle_are_refused(tmp_path: Path) -> None:
+def test_special_files_and_symlink_loops_are_rejected(tmp_path: Path) -> None:
     (tmp_path / "all").mkdir()
     os.mkfifo(tmp_path / "all/10-a.yaml")
     (tmp_path / "all/20-b.yaml").symlink_to(tmp_path / "all/20-b.yaml")
@@ -233,18 +231,18 @@ def test_what_is_no_file_and_links_in_a_circle_are_refused(tmp_path: Path) -> No
     assert second.message.startswith("cannot be read: ")
 
 
-def test_a_file_or_folder_that_may_not_be_read_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_file_or_folder_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(tmp_path, {"all/10-a.yaml": "machine: {}\n", "node/cp1/10-a.yaml": "machine: {}\n"})
     hidden = {tmp_path / "all/10-a.yaml", tmp_path / "node/cp1"}
-    monkeypatch.setattr(os, "access", lambda path, mode: path not in hidden)  # root may read everything
-    found = [(finding.place.file, finding.message) for finding in refused(stack(), "cp1", tmp_path)]
-    assert found == [
+    monkeypatch.setattr(os, "access", lambda path, mode: path not in hidden)  # root can read everything
+    errors = [(finding.place.file, finding.message) for finding in refused(stack(), "cp1", tmp_path)]
+    assert errors == [
         ("patches/node/cp1", "cannot be read: Permission denied"),
         ("patches/all/10-a.yaml", "cannot be read: Permission denied"),
     ]
 
 
-def test_a_file_that_fails_while_it_is_read_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_read_error_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(tmp_path, {"all/10-a.yaml": "machine: {}\n"})
 
     def fail(path: Path, *arguments: object, **options: object) -> str:
@@ -254,18 +252,18 @@ def test_a_file_that_fails_while_it_is_read_is_refused(tmp_path: Path, monkeypat
     assert refused(stack(), "cp1", tmp_path)[0].message == "cannot be read: Input/output error"
 
 
-def test_a_link_in_a_circle_is_not_included(tmp_path: Path) -> None:
+def test_include_rejects_a_symlink_loop(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": 'a: {{ include("manifests/a") }}\n', "manifests/b": ""})
     (tmp_path / "manifests/a").symlink_to(tmp_path / "manifests/a")
     assert "includes a file that" in refused(stack(), "cp1", tmp_path)[0].message
 
 
-def test_a_folder_inside_a_level_is_refused(tmp_path: Path) -> None:
+def test_nested_folder_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"all/more/10-a.yaml": "machine: {}\n"})
-    assert refused(stack(), "cp1", tmp_path)[0].message == "is a folder inside a level"
+    assert refused(stack(), "cp1", tmp_path)[0].message == "nested folders are not read"
 
 
-def test_a_manifest_is_included_verbatim_and_indented(tmp_path: Path) -> None:
+def test_include_inserts_a_file_verbatim(tmp_path: Path) -> None:
     manifest = "kind: ConfigMap\ndata:\n  x: echo ${#ARR[@]} {{ .Release.Name }} ${host} {% raw %}\n"
     template = "cluster:\n  inlineManifests:\n    - name: a\n      contents: |\n        "
     template += '{{ include("manifests/a.yaml") | indent(8) }}\n'
@@ -278,20 +276,20 @@ def test_a_manifest_is_included_verbatim_and_indented(tmp_path: Path) -> None:
     )
 
 
-def test_an_included_file_that_is_missing_is_named_with_those_beside_it(tmp_path: Path) -> None:
+def test_missing_include_lists_the_folders_files(tmp_path: Path) -> None:
     write(tmp_path, {"manifests/a.yaml": "", "all/10-a.yaml.j2": 'a: {{ include("manifests/b.yaml") }}\n'})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert finding.message.endswith("includes a file that does not exist: manifests/b.yaml")
-    assert finding.cure == "there is manifests/a.yaml below patches/"
+    assert finding.cure == "that folder has manifests/a.yaml"
 
 
 @pytest.mark.parametrize("path", ["../secret", "manifests/../../secret"])
-def test_nothing_outside_the_patches_is_included(tmp_path: Path, path: str) -> None:
+def test_include_rejects_paths_outside_patches(tmp_path: Path, path: str) -> None:
     write(tmp_path, {"secret": "x", "p/all/10-a.yaml.j2": f'a: {{{{ include("{path}") }}}}\n'})
     assert "includes a file outside patches/" in refused(stack(), "cp1", tmp_path / "p")[0].message
 
 
-def test_a_secret_marks_its_patch_and_no_other(tmp_path: Path) -> None:
+def test_secret_marks_only_its_own_patch(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": 'a: {{ secret("pw") }}\n', "all/20-b.yaml.j2": "a: b\n"})
     marked, plain = rendered(stack(), "cp1", tmp_path)
     assert (marked.secrets, marked.is_secret, shown(marked.text)) == (frozenset({"pw"}), True, "a: <secret pw>\n")
@@ -300,21 +298,21 @@ def test_a_secret_marks_its_patch_and_no_other(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["registry password", "9lives", "a:b", "a.b", "$(id)", "pw\n"])
-def test_the_name_of_a_secret_is_one_that_the_command_can_set(tmp_path: Path, name: str) -> None:
+def test_secret_name_must_be_a_valid_config_key(tmp_path: Path, name: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {{{{ secret({name!r}) }}}}\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
-    assert f"asks for the secret {name!r}, which cannot be a configuration key" in finding.message
-    assert finding.cure == "use letters, digits, - and _, and begin with a letter"
+    assert f"uses the secret {name!r}, which is not a valid config key" in finding.message
+    assert finding.cure == "use letters, digits, - and _, and start with a letter"
 
 
 @pytest.mark.parametrize("expression", ['secret("pw").x', 'secret("pw") + 1', 'secret("pw") | int("x", "y", 3, 4)'])
-def test_a_template_that_fails_over_a_secret_does_not_say_it(tmp_path: Path, expression: str) -> None:
+def test_template_error_does_not_reveal_a_secret(tmp_path: Path, expression: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {{{{ {expression} }}}}\n"})
     (finding,) = refused(stack(), "cp1", tmp_path)
     assert "hunter2" not in str(finding)
 
 
-def test_a_line_of_the_rendering_leads_to_its_line_in_the_template(tmp_path: Path) -> None:
+def test_rendered_lines_map_to_template_lines(tmp_path: Path) -> None:
     template = (
         "{# c #}\n{% set x = 1 %}\nmachine:\n{% if x %}\n  env:\n"
         "{% for k in ['a', 'b'] %}\n    {{ k }}: 1\n{% endfor %}\n{% endif %}\n  type: x\n"
@@ -325,19 +323,19 @@ def test_a_line_of_the_rendering_leads_to_its_line_in_the_template(tmp_path: Pat
     assert lines == {"machine:": 3, "  env:": 5, "    a: 1": 7, "    b: 1": 7, "  type: x": 10}
 
 
-def test_a_file_that_is_not_utf_8_is_refused(tmp_path: Path) -> None:
+def test_non_utf_8_file_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml": ""})
     (tmp_path / "all/10-a.yaml").write_bytes(b"a: \xff\n")
     assert refused(stack(), "cp1", tmp_path)[0].message == "is not UTF-8 text"
 
 
-def test_windows_line_ends_and_a_byte_order_mark_do_no_harm(tmp_path: Path) -> None:
+def test_crlf_and_byte_order_mark_are_accepted(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": ""})
     (tmp_path / "all/10-a.yaml.j2").write_bytes(b"\xef\xbb\xbfmachine:\r\n  env: {a: {{ node.name }}}\r\n")
     assert texts(tmp_path) == ["machine:\n  env: {a: cp1}\n"]
 
 
-def test_the_installer_has_the_schematic_of_the_nodes_image() -> None:
+def test_installer_has_the_nodes_schematic() -> None:
     topology = stack()
-    made = NodeFacts(topology, topology.node("cp1")).installer
-    assert made.startswith("factory.talos.dev/nocloud-installer/ce4c9805") and made.endswith(":v1.13.9")
+    installer = NodeFacts(topology, topology.node("cp1")).installer
+    assert installer.startswith("factory.talos.dev/nocloud-installer/ce4c9805") and installer.endswith(":v1.13.9")

@@ -1,4 +1,4 @@
-"""Work that does not grow with the number of nodes."""
+"""Reading patch files does not scale with the number of nodes."""
 
 from pathlib import Path
 
@@ -15,27 +15,27 @@ def with_workers(count: int) -> Topology:
     return stack(nodes=nodes)
 
 
-def opened(topology: Topology, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
+def files_read(topology: Topology, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     files: list[Path] = []
     read = Path.read_text
 
-    def noted(path: Path, *arguments: str | None, **options: str | None) -> str:
+    def record(path: Path, *arguments: str | None, **options: str | None) -> str:
         files.append(path)
         return read(path, *arguments, **options)
 
     with monkeypatch.context() as patched:
-        patched.setattr(Path, "read_text", noted)
+        patched.setattr(Path, "read_text", record)
         render_cluster(topology, root=PATCHES)
     return files
 
 
 def test_each_file_is_read_once_for_all_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
-    few, many = (opened(with_workers(count), monkeypatch) for count in (2, 20))
+    few, many = (files_read(with_workers(count), monkeypatch) for count in (2, 20))
     assert few == many
     assert len(set(few)) == len(few)
 
 
-def test_a_node_alone_is_rendered_as_it_is_among_others() -> None:
+def test_node_renders_the_same_alone_and_with_others() -> None:
     topology = with_workers(2)
     together = render_cluster(topology, root=PATCHES)
     for node in topology.nodes:

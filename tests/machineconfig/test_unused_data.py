@@ -1,16 +1,17 @@
-"""Data in a stack file that no template reads is said to do nothing."""
+"""Warnings about stack file data that no template reads."""
 
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.unused_data import unread_data
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.unused_data import find_unused_data
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
 
-def said(patches: Path, *templates: str) -> list[str]:
+def warnings(patches: Path, *templates: str) -> list[str]:
     def edit(raw: Any) -> None:
         raw["data"] = {"owner": "platform"}
         for node in raw["nodes"]:
@@ -20,18 +21,18 @@ def said(patches: Path, *templates: str) -> list[str]:
     folder.mkdir(parents=True)
     for number, text in enumerate(templates):
         (folder / f"7{number}-own.yaml.j2").write_text(text)
-    return [str(each).partition(";")[0] for each in unread_data(load(valid(edit=edit)), patches)]
+    return [str(finding).partition(";")[0] for finding in find_unused_data(load(valid(edit=edit)), Sources(patches))]
 
 
-OWNER, RACK = (f"{place}: does nothing: no template reads it" for place in ("data.owner", "nodes[0].data.rack"))
+OWNER, RACK = (f"{place}: has no effect: no template reads it" for place in ("data.owner", "nodes[0].data.rack"))
 
 
-def test_each_key_is_said_once_for_all_nodes(tmp_path: Path) -> None:
-    assert said(tmp_path) == [OWNER, RACK]
+def test_unused_key_is_reported_once_for_all_nodes(tmp_path: Path) -> None:
+    assert warnings(tmp_path) == [OWNER, RACK]
 
 
 @pytest.mark.parametrize(
-    ("template", "unread"),
+    ("template", "unused"),
     [
         ("{{ node.data.rack }}", [OWNER]),
         ('{% if "owner" in cluster.data %}{% endif %}', [RACK]),
@@ -42,5 +43,5 @@ def test_each_key_is_said_once_for_all_nodes(tmp_path: Path) -> None:
         ("{{ node.data[node.name] }}", []),
     ],
 )
-def test_a_key_that_a_template_may_read_is_not_said(tmp_path: Path, template: str, unread: list[str]) -> None:
-    assert said(tmp_path, template) == unread
+def test_key_that_a_template_may_read_is_not_reported(tmp_path: Path, template: str, unused: list[str]) -> None:
+    assert warnings(tmp_path, template) == unused

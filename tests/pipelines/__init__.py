@@ -1,4 +1,4 @@
-"""Where the pipelines are read by those who know them: actionlint, zizmor, gitlab-ci-local and Renovate."""
+"""Check the pipelines with actionlint, zizmor, gitlab-ci-local and Renovate."""
 
 from pathlib import Path
 

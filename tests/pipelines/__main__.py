@@ -1,4 +1,4 @@
-"""``python -m tests.pipelines``: get what reads the pipelines, where it is missing. CI must have it."""
+"""``python -m tests.pipelines``: install the pipeline linters that are missing. In CI, a failure is an error."""
 
 import os
 import sys
@@ -8,9 +8,9 @@ from talos_stacks.pulumi_cli.tools import ToolError, binary
 from tests.pipelines import ACTIONLINT
 from tests.pipelines.npm import gitlab_ci_local, renovate_validator
 
-for get in (partial(binary, ACTIONLINT), gitlab_ci_local, renovate_validator):
+for install in (partial(binary, ACTIONLINT), gitlab_ci_local, renovate_validator):
     try:
-        get()
+        install()
     except ToolError as error:
         if os.environ.get("CI"):
             sys.exit(str(error))

@@ -1,4 +1,4 @@
-"""Programs that only npm's registry has, installed once into the user's cache folder."""
+"""Tools from the npm registry, installed once into the user's cache folder."""
 
 import hashlib
 import os
@@ -14,19 +14,19 @@ from talos_stacks.pulumi_cli.tools import ToolError, cache
 
 
 def gitlab_ci_local() -> Path:
-    """Return the folder with the last gitlab-ci-local that Node.js 20 runs, to come first on PATH; raises ToolError."""
+    """Return the folder for PATH with the last gitlab-ci-local that supports Node.js 20. Raises ToolError."""
     if shutil.which("rsync") is None:
-        raise ToolError("rsync is not on PATH: install it, as gitlab-ci-local copies projects with it")
+        raise ToolError("rsync is not on PATH; install it, because gitlab-ci-local copies projects with it")
     return _installed("gitlab-ci-local")
 
 
 def renovate_validator() -> Path:
-    """Return Renovate's validator, which runs on Node.js 20 although Renovate asks for 24; raises ToolError."""
+    """Return Renovate's validator, which runs on Node.js 20 although Renovate requires 24. Raises ToolError."""
     return _installed("renovate") / "renovate-config-validator"
 
 
 def or_skip(get: Callable[[], Path]) -> Path:
-    """Return what one of these does; where it cannot, CI fails and other machines skip the test."""
+    """Return a tool's path. If it cannot be installed, CI fails and other machines skip the test."""
     try:
         return get()
     except ToolError as error:
@@ -36,22 +36,22 @@ def or_skip(get: Callable[[], Path]) -> Path:
 
 
 def _installed(name: str) -> Path:
-    """Return the folder with the programs of a package, as it is locked beside this file."""
+    """Install a package from its lock file next to this module, and return its bin folder."""
     locked = Path(__file__).parent / name
     lock = hashlib.sha256((locked / "package-lock.json").read_bytes()).hexdigest()[:16]
     folder = cache() / f"{name}-{lock}"
-    if not folder.exists():  # it is there only once it is whole
+    if not folder.exists():  # the folder appears only when the installation is complete
         with TemporaryDirectory(dir=cache()) as temporary:
-            made = shutil.copytree(locked, Path(temporary, name))
-            _npm(made, "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
-            made.rename(folder)
+            staging = shutil.copytree(locked, Path(temporary, name))
+            _npm(staging, "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
+            staging.rename(folder)
     return folder / "node_modules/.bin"
 
 
 def _npm(folder: Path, *arguments: str) -> None:
     try:
-        ended = subprocess.run(["npm", *arguments], cwd=folder, capture_output=True, text=True, check=False)
+        result = subprocess.run(["npm", *arguments], cwd=folder, capture_output=True, text=True, check=False)
     except FileNotFoundError:
-        raise ToolError("npm is not on PATH: install Node.js, which has it") from None
-    if ended.returncode:
-        raise ToolError(f"npm {' '.join(arguments)} failed in {folder}:\n{ended.stderr}")
+        raise ToolError("npm is not on PATH; install Node.js") from None
+    if result.returncode:
+        raise ToolError(f"npm {' '.join(arguments)} failed in {folder}:\n{result.stderr}")

@@ -1,68 +1,93 @@
-"""Pipelines: read by the tools that know them, and what must be so in them."""
+"""Lint the pipelines, and check that secrets stay away from untrusted code."""
 
 import json
 import subprocess
 import sys
+import tarfile
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from talos_stacks.pulumi_cli.tools import binary
 from tests.checkout import ROOT
 from tests.pipelines import ACTIONLINT
+from tests.projects import read_files, write_files
 
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])
 
 
-def test_actionlint_finds_nothing_in_the_workflows() -> None:
-    found = subprocess.run([binary(ACTIONLINT), "-no-color", *WORKFLOWS], capture_output=True, text=True)
-    assert (found.returncode, found.stdout) == (0, "")
+def test_actionlint_accepts_the_workflows() -> None:
+    result = subprocess.run([binary(ACTIONLINT), "-no-color", *WORKFLOWS], capture_output=True, text=True)
+    assert (result.returncode, result.stdout) == (0, "")
 
 
-def test_zizmor_finds_no_way_in() -> None:
+def test_zizmor_finds_no_vulnerability() -> None:
     zizmor = str(Path(sys.executable).parent / "zizmor")
     command = [zizmor, "--offline", "--no-progress", "--color=never", *map(str, WORKFLOWS)]
-    found = subprocess.run(command, capture_output=True, text=True)
-    assert found.returncode == 0, found.stdout
+    result = subprocess.run(command, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout
 
 
-def merged(jobs: dict[str, Any], name: str) -> dict[str, Any]:
-    """A job of GitLab's with all that it extends: mappings are merged, all else is replaced."""
+def resolve_job(jobs: dict[str, Any], name: str) -> dict[str, Any]:
+    """Return a GitLab job with its `extends` resolved: mappings are merged, and other values are replaced."""
     extends = jobs[name].get("extends", [])
-    found: dict[str, Any] = {}
-    for part in (*(merged(jobs, each) for each in ([extends] if isinstance(extends, str) else extends)), jobs[name]):
-        both = {key: {**found[key], **part[key]} for key in found.keys() & part if isinstance(part[key], dict)}
-        found |= {**part, **both}
-    return found
+    result: dict[str, Any] = {}
+    for part in (
+        *(resolve_job(jobs, parent) for parent in ([extends] if isinstance(extends, str) else extends)),
+        jobs[name],
+    ):
+        both = {key: {**result[key], **part[key]} for key in result.keys() & part if isinstance(part[key], dict)}
+        result |= {**part, **both}
+    return result
 
 
 GITLAB: dict[str, Any] = yaml.safe_load((ROOT / "pipelines/gitlab.yml").read_text())
-JOBS = {name: merged(GITLAB, name) for name in GITLAB if name != "stages" and not name.startswith(".")}
-CLOSED = {name: job for name, job in JOBS.items() if "environment" in job}
-"""Those that get secrets, which belong to environments."""
+JOBS = {name: resolve_job(GITLAB, name) for name in GITLAB if name != "stages" and not name.startswith(".")}
+JOBS_WITH_SECRETS = {name: job for name, job in JOBS.items() if "environment" in job}
+"""Secrets are scoped to environments."""
 
 
-def test_on_gitlab_nothing_that_ran_code_of_a_request_reaches_a_job_with_secrets() -> None:
-    assert set(CLOSED) == {"preview", "plan", "apply", "drift"}
-    for job in CLOSED.values():
+def test_gitlab_jobs_with_secrets_use_no_untrusted_output() -> None:
+    assert set(JOBS_WITH_SECRETS) == {"preview", "plan", "apply", "drift"}
+    for job in JOBS_WITH_SECRETS.values():
         assert job["cache"] == [] and job["variables"]["GIT_STRATEGY"] == "clone"
-        assert set(job["dependencies"]) <= set(CLOSED)
-    assert "$CI_MERGE_REQUEST_TARGET_BRANCH_NAME == $CI_DEFAULT_BRANCH" in CLOSED["preview"]["rules"][0]["if"]
+        assert set(job["dependencies"]) <= set(JOBS_WITH_SECRETS)
+    assert (
+        "$CI_MERGE_REQUEST_TARGET_BRANCH_NAME == $CI_DEFAULT_BRANCH" in JOBS_WITH_SECRETS["preview"]["rules"][0]["if"]
+    )
 
 
-def test_on_gitlab_only_what_applies_gets_secrets_that_write() -> None:
-    reads = {"name": "preview/$STACK", "action": "access"}
-    assert {name: job["environment"] for name, job in CLOSED.items()} == {
-        **dict.fromkeys(("preview", "plan", "drift"), reads),
+def test_only_gitlab_apply_job_gets_write_credentials() -> None:
+    read_only = {"name": "preview/$STACK", "action": "access"}
+    assert {name: job["environment"] for name, job in JOBS_WITH_SECRETS.items()} == {
+        **dict.fromkeys(("preview", "plan", "drift"), read_only),
         "apply": "production/$STACK",
     }
 
 
-def test_on_github_no_job_with_secrets_restores_a_cache() -> None:
+def test_github_jobs_with_secrets_restore_no_cache() -> None:
     jobs = [job for path in WORKFLOWS for job in yaml.safe_load(path.read_text())["jobs"].values()]
-    closed = [job for job in jobs if "secrets." in json.dumps(job)]
-    assert len(closed) == 5 and all("environment" in job for job in closed)
-    for step in (step for job in closed for step in job["steps"]):
+    with_secrets = [job for job in jobs if "secrets." in json.dumps(job)]
+    assert len(with_secrets) == 5 and all("environment" in job for job in with_secrets)
+    for step in (step for job in with_secrets for step in job["steps"]):
         assert not step.get("uses", "").startswith("actions/cache")
         assert "setup-" not in step.get("uses", "") or step["with"]["cache"] is False
+
+
+@pytest.mark.parametrize("patches", [{}, {"patches/all/29-firewall.yaml.j2.disabled": b""}])
+def test_take_replaces_only_stack_files_and_patches(patches: dict[str, bytes], tmp_path: Path) -> None:
+    ours = {
+        "pipelines/run": (ROOT / "pipelines/run").read_bytes(),
+        ".venv/bin/talos-stacks": b"",
+        "__main__.py": b"ours",
+    }
+    project = write_files(tmp_path / "project", {**ours, "Pulumi.old.yaml": b"", "patches/all/70-old.yaml": b""})
+    (project / ".venv/bin/talos-stacks").chmod(0o755)
+    taken = {"Pulumi.new.yaml": b"theirs", **patches}
+    request = write_files(tmp_path / "request", {**taken, "__main__.py": b"theirs", "docs/patches/a.py": b""})
+    with tarfile.open(tmp_path / "request.tar.gz", "w:gz") as archive:
+        archive.add(request, "request")
+    subprocess.run(["bash", project / "pipelines/run", "take", tmp_path / "request.tar.gz"], check=True)
+    assert read_files(project) == {**ours, **taken}

@@ -1,4 +1,4 @@
-"""Which jobs GitLab starts when, by gitlab-ci-local; tests/e2e/test_pipelines.py runs them."""
+"""The jobs that GitLab starts for each event, according to gitlab-ci-local. tests/e2e/test_pipelines.py runs them."""
 
 import json
 import os
@@ -26,34 +26,34 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def jobs(project: Path, **variables: str) -> dict[str, str]:
-    """Return by name when each job of a pipeline runs."""
+    """Return the `when` value of each job in the pipeline, by job name."""
     path = f"{or_skip(gitlab_ci_local)}:{os.environ['PATH']}"
-    listed = subprocess.run(
+    result = subprocess.run(
         command("--list-json", **variables),
         cwd=project,
         env=os.environ | {"PATH": path},
         capture_output=True,
         text=True,
     )
-    assert listed.returncode == 0, listed.stderr
-    return {job["name"]: job["when"] for job in json.loads(listed.stdout) if job["when"] != "never"}
+    assert result.returncode == 0, result.stderr
+    return {job["name"]: job["when"] for job in json.loads(result.stdout) if job["when"] != "never"}
 
 
-OPEN = {"files": "on_success", "rehearse: [lab]": "on_success"}
+WITHOUT_SECRETS = {"files": "on_success", "rehearse: [lab]": "on_success"}
 
 
 @pytest.mark.parametrize(
     ("variables", "expected"),
     [
-        (REQUEST, {**OPEN, "preview: [lab]": "on_success"}),
-        ({**REQUEST, "CI_MERGE_REQUEST_SOURCE_PROJECT_ID": "13"}, OPEN),
-        ({**REQUEST, "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "mine"}, OPEN),
+        (REQUEST, {**WITHOUT_SECRETS, "preview: [lab]": "on_success"}),
+        ({**REQUEST, "CI_MERGE_REQUEST_SOURCE_PROJECT_ID": "13"}, WITHOUT_SECRETS),
+        ({**REQUEST, "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "mine"}, WITHOUT_SECRETS),
         ({"CI_COMMIT_BRANCH": "main"}, {"plan: [lab]": "on_success", "apply: [lab]": "manual"}),
         ({"CI_COMMIT_BRANCH": "mine"}, {}),
         ({"CI_PIPELINE_SOURCE": "schedule"}, {"drift: [lab]": "on_success"}),
     ],
 )
-def test_a_job_with_secrets_runs_for_nobody_else(
+def test_jobs_with_secrets_run_only_for_trusted_events(
     project: Path, variables: dict[str, str], expected: dict[str, str]
 ) -> None:
     assert jobs(project, **variables) == expected

@@ -1,13 +1,15 @@
-"""Renovate's configuration: read by Renovate, and what it finds in our own files."""
+"""Validate renovate.json, and check which versions it finds in the repository."""
 
 import json
 import re
 import subprocess
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from talos_stacks.cli.new.requirements import release_lines, release_pins
 from tests.checkout import ROOT
 from tests.pipelines.npm import or_skip, renovate_validator
 
@@ -18,25 +20,25 @@ FILES = [
 
 
 @pytest.mark.parametrize(
-    ("more", "code", "said"),
-    [({}, 0, "Config validated successfully"), ({"misspelt": True}, 1, "Invalid configuration option: misspelt")],
+    ("extra", "code", "output"),
+    [({}, 0, "Config validated successfully"), ({"misspelled": True}, 1, "Invalid configuration option: misspelled")],
 )
-def test_renovates_validator_takes_it_and_would_find_a_mistake(
-    more: dict[str, Any], code: int, said: str, tmp_path: Path
+def test_renovates_validator_accepts_only_the_valid_config(
+    extra: dict[str, Any], code: int, output: str, tmp_path: Path
 ) -> None:
-    (tmp_path / "renovate.json").write_text(json.dumps(CONFIG | more))
+    (tmp_path / "renovate.json").write_text(json.dumps(CONFIG | extra))
     command = [str(or_skip(renovate_validator)), "--strict", "--no-global", "renovate.json"]
-    ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
-    assert ended.returncode == code and said in ended.stdout, ended.stdout + ended.stderr
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert result.returncode == code and output in result.stdout, result.stdout + result.stderr
 
 
-def followed(manager: dict[str, Any]) -> set[tuple[str, str]]:
-    """What a manager of Renovate finds here: the names of packages with the versions that are there."""
+def dependencies(manager: dict[str, Any]) -> set[tuple[str, str]]:
+    """Return the package names and versions that a Renovate manager finds in the repository."""
     (pattern,) = (pattern.strip("/") for pattern in manager["managerFilePatterns"])
     (expression,) = manager["matchStrings"]
     texts = [(ROOT / path).read_text() for path in FILES if re.search(pattern, path.as_posix())]
-    found = [match.groupdict() for text in texts for match in re.finditer(expression.replace("(?<", "(?P<"), text)]
-    return {(each.get("depName") or manager["depNameTemplate"], each["currentValue"]) for each in found}
+    matches = [match.groupdict() for text in texts for match in re.finditer(expression.replace("(?<", "(?P<"), text)]
+    return {(match.get("depName") or manager["depNameTemplate"], match["currentValue"]) for match in matches}
 
 
 @pytest.mark.parametrize(
@@ -48,21 +50,33 @@ def followed(manager: dict[str, Any]) -> set[tuple[str, str]]:
         ("kubernetes-sigs/metrics-server", r"v0\.\d+\.\d+"),
     ],
 )
-def test_renovate_follows_what_stack_files_pin(name: str, version: str) -> None:
-    found = {each for manager in CONFIG["customManagers"] for each in followed(manager) if each[0] == name}
-    assert found and all(re.fullmatch(version, each[1]) for each in found)
+def test_renovate_finds_the_versions_in_stack_files(name: str, version: str) -> None:
+    matches = {match for manager in CONFIG["customManagers"] for match in dependencies(manager) if match[0] == name}
+    assert matches and all(re.fullmatch(version, match[1]) for match in matches)
 
 
-def test_renovate_follows_the_program_in_projects_made_from_a_release() -> None:
-    (manager,) = (each for each in CONFIG["customManagers"] if "autoReplaceStringTemplate" in each)
-    wheel = "talos-stacks @ https://github.com/us/talos-stacks/releases/download/v{0}/talos_stacks-{0}-py3-none-any.whl"
-    found = re.fullmatch(manager["matchStrings"][0].replace("(?<", "(?P<"), f"{wheel.format('0.1.0')}#sha256=12ab")
-    assert found and found.groupdict() == {"depName": "us/talos-stacks", "currentValue": "0.1.0"}
-    replaced = manager["autoReplaceStringTemplate"].replace("{{{depName}}}", found["depName"])
-    assert replaced.replace("{{{newValue}}}", "0.2.0") == wheel.format("0.2.0")
+@pytest.mark.parametrize(
+    ("url", "datasource"),
+    [("https://github.com/us/talos-stacks/releases/download/v0.1.0/a.whl", "github-releases"), ("", "pypi")],
+)
+def test_renovate_announces_a_release_without_changing_requirements(
+    url: str, datasource: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A new release with the pins of the old one cannot be installed."""
+    installed = SimpleNamespace(version="0.1.0", read_text=lambda _: json.dumps({"url": url}))
+    monkeypatch.setattr("importlib.metadata.distribution", lambda _: installed)
+    matches = [
+        (manager["datasourceTemplate"], match["currentValue"], line[0])
+        for manager in CONFIG["customManagers"]
+        if re.search(manager["managerFilePatterns"][0].strip("/"), "requirements.txt")
+        for line in (*release_lines(), *release_pins())
+        if (match := re.search(manager["matchStrings"][0].replace("(?<", "(?P<"), line))
+    ]
+    assert matches == [(datasource, "0.1.0", "#")]
+    assert "pip_requirements" not in CONFIG["enabledManagers"]
 
 
-def test_renovate_takes_one_minor_version_after_the_other_and_talos_first() -> None:
+def test_renovate_updates_talos_first_and_by_minor_version() -> None:
     assert CONFIG["separateMultipleMinor"] is True
     (first,) = (rule for rule in CONFIG["packageRules"] if rule.get("prPriority", 0) > 0)
     assert first["matchDepNames"] == ["siderolabs/talos"]

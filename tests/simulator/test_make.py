@@ -7,7 +7,7 @@ import pytest
 
 from tests.checkout import ROOT
 
-STACK_LIST = "there are: " + " ".join(sorted(path.name.split(".")[1] for path in ROOT.glob("Pulumi.*.yaml")))
+STACK_LIST = "available stacks: " + " ".join(sorted(path.name.split(".")[1] for path in ROOT.glob("Pulumi.*.yaml")))
 
 
 def make(*arguments: str) -> "subprocess.CompletedProcess[str]":
@@ -18,10 +18,10 @@ def make(*arguments: str) -> "subprocess.CompletedProcess[str]":
 @pytest.mark.parametrize("target", ["preview", "up", "recover"])
 def test_real_stack_targets_require_an_existing_stack(target: str) -> None:
     for arguments, message in [
-        ((target,), f"name the stack: make {target} STACK=NAME; {STACK_LIST}"),
+        ((target,), f"STACK is not set; run: make {target} STACK=NAME; {STACK_LIST}"),
         ((target, "STACK=nosuch"), f"there is no stack nosuch (Pulumi.nosuch.yaml); {STACK_LIST}"),
         ((target, "STACK=lab prod"), f"there is no stack lab prod (Pulumi.lab prod.yaml); {STACK_LIST}"),
-        ((target, "homelab"), f"name the stack: make {target} STACK=homelab; {STACK_LIST}"),
+        ((target, "homelab"), f"STACK is not set; run: make {target} STACK=homelab; {STACK_LIST}"),
     ]:
         result = make(*arguments)
         assert result.returncode != 0
@@ -34,7 +34,7 @@ def test_real_stack_targets_require_an_existing_stack(target: str) -> None:
 
 def test_force_accepts_only_yes() -> None:
     result = make("recover", "STACK=homelab", "FORCE=no")
-    assert result.returncode != 0 and result.stderr.startswith("FORCE is yes or left out\n")
+    assert result.returncode != 0 and result.stderr.startswith("FORCE must be yes or unset\n")
 
 
 def test_make_lab_rejects_another_stack_and_rehearse_accepts_it() -> None:
@@ -51,7 +51,7 @@ def test_make_lab_rejects_another_stack_and_rehearse_accepts_it() -> None:
 def test_stack_passed_as_a_target_is_rejected(target: str) -> None:
     result = make(target, "homelab")
     assert result.returncode != 0 and result.stdout == ""
-    assert result.stderr.startswith(f"name the stack like this: make {target} STACK=homelab\n")
+    assert result.stderr.startswith(f"pass the stack as a variable: make {target} STACK=homelab\n")
 
 
 def test_stack_name_is_quoted() -> None:

@@ -22,7 +22,7 @@ import yaml
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Patch, Plan, documents, make_plan
 from talos_stacks.machineconfig.checks import final_findings, patch_findings
-from talos_stacks.machineconfig.render import render_node, render_what_can_be
+from talos_stacks.machineconfig.render import render_node, render_nodes
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates import environment as templates
 from talos_stacks.topology import Topology, load
@@ -87,7 +87,7 @@ def _render_first_node(plan: Plan) -> tuple[Patch, ...]:
 
 
 def _render(plan: Plan) -> dict[str, tuple[Patch, ...]]:
-    return render_what_can_be(plan.topology, root=PATCHES)[0]
+    return render_nodes(plan.topology, Sources(PATCHES))[0]
 
 
 def _check_patches(topology: Topology, patches: dict[str, tuple[Patch, ...]]) -> list[Finding]:

@@ -1,4 +1,4 @@
-"""`talos-stacks new`: a project with a first stack, or another stack in a project that is there."""
+"""`talos-stacks new`: create a project with a first stack, or add a stack to a project."""
 
 import argparse
 import sys
@@ -7,18 +7,20 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.new.files import link_environment, stack_file, write_project
-from talos_stacks.cli.new.questions import Answers, ask, cluster, questions, unanswered
+from talos_stacks.cli.new.questions import Answers, answer_errors, build_cluster, prompt, questions
 from talos_stacks.cli.options import Parsers, command
 from talos_stacks.cli.terminal import say, tell, warn
 from talos_stacks.cli.write_files import write
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.project import DATA, is_project
+from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.stack_errors import called
 from talos_stacks.topology.platforms import PLATFORMS
 
-_SHOWN = 12
-_ABOUT = """Makes a folder with all that pulumi needs to run a cluster, and its first stack file. It asks what only a
-person knows, and refuses what cannot be right before it writes anything. In a project it adds another stack file.
+_MAX_ERRORS = 12
+_SUMMARY = "create a project or add a stack"
+_ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In an
+existing project, add another stack file. Prompts for the values that --set does not give, and validates the stack
+before writing anything.
 """
 _EPILOG = """examples:
   talos-stacks new homelab
@@ -28,89 +30,89 @@ _EPILOG = """examples:
 
 
 def add(parsers: Parsers) -> None:
-    """Put the command into the table."""
-    parser = command(parsers, "new", run, summary="a project, or another stack", about=_ABOUT, epilog=_EPILOG)
-    parser.add_argument("folder", type=Path, metavar="DIR", help="the project's folder")
+    """Register the command."""
+    parser = command(parsers, "new", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("folder", type=Path, metavar="DIR", help="the project folder")
     parser.add_argument(
         "--set",
         dest="answers",
         action="append",
         default=[],
-        metavar="PLACE=VALUE",
-        help="an answer, by its place in the stack file; repeatable, the others are asked for",
+        metavar="KEY=VALUE",
+        help="set a value by its stack file key instead of being prompted for it; repeatable",
     )
-    parser.add_argument("--platform", choices=tuple(PLATFORMS), help="where the machines are")
-    parser.add_argument("--empty", action="store_true", help="no stack: a project to start others from")
-    parser.add_argument("--force", action="store_true", help="replace a stack file that is there and differs")
+    parser.add_argument("--platform", choices=tuple(PLATFORMS), help="the platform that the nodes run on")
+    parser.add_argument("--empty", action="store_true", help="create a project without a stack, to use as a template")
+    parser.add_argument("--force", action="store_true", help="overwrite an existing stack file that differs")
 
 
 def run(options: argparse.Namespace) -> int:
-    """Ask, check, write, and say what comes next."""
+    """Collect and validate the answers, write the files, and print the next steps."""
     folder: Path = options.folder
-    adds = is_project(folder)
-    if not adds and folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise CliError(f"{folder} is neither empty nor a project: name a new folder")
+    exists = is_project(folder)
+    if not exists and folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        raise CliError(f"{folder} is neither empty nor a project; choose a new folder")
     if options.empty:
-        if adds:
-            raise CliError(f"{folder} is a project already; nothing was written")
+        if exists:
+            raise CliError(f"{folder} is already a project; nothing was written. To update it, run talos-stacks update")
         write_project(folder)
-        say(f"a project without a stack is in {folder}; others like it: pulumi new {folder.resolve()} --generate-only")
+        say(f"created a project without a stack in {folder}; to copy it: pulumi new {folder.resolve()} --generate-only")
         return 0
-    answers, plan = _answered(options, (folder if adds else DATA) / "patches")
+    answers, plan = _collect_answers(options, folder / "patches")
     name = answers["name"]
-    if not adds:
+    if not exists:
         write_project(folder)
-    write(name, {f"Pulumi.{name}.yaml": stack_file(cluster(answers))}, folder, force=options.force)
+    write(name, {f"Pulumi.{name}.yaml": stack_file(build_cluster(answers))}, folder, force=options.force)
     link_environment(folder)
     for warning in plan.warnings:
         warn(warning)
-    say("\n".join(_next(folder, name, PLATFORMS[answers["platform.kind"]].secrets)))
+    say("\n".join(_next_steps(folder, name, PLATFORMS[answers["platform.kind"]].secrets)))
     return 0
 
 
-def _answered(options: argparse.Namespace, patches: Path) -> tuple[Answers, Plan]:
-    """Ask until the stack is one that a preview takes; raises CliError where nobody can be asked."""
-    answers = {"name": options.folder.resolve().name, **_given(options)}
-    asks = sys.stdin.isatty()
-    given = frozenset(answers) - {"name"} if asks else frozenset()
+def _collect_answers(options: argparse.Namespace, patches: Path) -> tuple[Answers, Plan]:
+    """Prompt until the stack is valid. Without a terminal, raise CliError instead."""
+    answers = {"name": options.folder.resolve().name, **_command_line_answers(options)}
+    is_interactive = sys.stdin.isatty()
+    skipped = frozenset(answers) - {"name"}
     while True:
-        if asks:
-            answers = ask(answers, given)
-        elif left := list(unanswered(answers)):
-            raise CliError("\n".join(["these answers are missing:", *left]))
+        if is_interactive:
+            answers = prompt(answers, skipped)
+        elif errors := list(answer_errors(answers)):
+            raise CliError("\n".join(["these values are missing or invalid:", *errors]))
         try:
-            return answers, make_plan(cluster(answers), patches=patches)
+            return answers, make_plan(build_cluster(answers), patches=patches)
         except PlanError as error:
-            more = len(error.lines) - _SHOWN
-            lines = [*error.lines[:_SHOWN], *([f"and {more} more"] if more > 0 else [])]
-            if not asks:
-                raise CliError("\n".join(["this cannot be right, and nothing was written:", *lines])) from None
-            tell("\n".join(["", "This cannot be right:", *(f"  {line}" for line in lines), ""]))
-            given = frozenset()
+            omitted = len(error.lines) - _MAX_ERRORS
+            lines = [*error.lines[:_MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])]
+            if not is_interactive:
+                raise CliError("\n".join(["the stack is invalid; nothing was written:", *lines])) from None
+            tell("\n".join(["", "The stack is invalid:", *(f"  {line}" for line in lines), ""]))
+            skipped = frozenset()
 
 
-def _given(options: argparse.Namespace) -> dict[str, str]:
-    """Return the answers on the command line; raises CliError for one that answers nothing, or is there twice."""
-    known = {question.place for kind in PLATFORMS for question in questions({"platform.kind": kind})}
-    said = [*options.answers, *([f"platform.kind={options.platform}"] if options.platform else [])]
-    found: dict[str, str] = {}
-    for text in said:
-        place, separator, value = text.partition("=")
-        if not separator or place not in known:
-            raise CliError(f"{text}: an answer is PLACE=VALUE; the places are {', '.join(sorted(known))}")
-        if found.get(place, value) != value:
-            raise CliError(f"{place} is {found[place]} and {value}: say it once")
-        found[place] = value
-    return found
+def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
+    """Return the values of --set and --platform. Raises CliError for an unknown key or conflicting values."""
+    keys = {question.key for kind in PLATFORMS for question in questions({"platform.kind": kind})}
+    assignments = [*options.answers, *([f"platform.kind={options.platform}"] if options.platform else [])]
+    answers: dict[str, str] = {}
+    for assignment in assignments:
+        key, separator, value = assignment.partition("=")
+        if not separator or key not in keys:
+            raise CliError(f"{assignment}: expected KEY=VALUE; valid keys: {', '.join(sorted(keys))}")
+        if answers.get(key, value) != value:
+            raise CliError(f"{key} is set to both {answers[key]} and {value}; set it once")
+        answers[key] = value
+    return answers
 
 
-def _next(folder: Path, name: str, secrets: tuple[str, ...]) -> Iterator[str]:
+def _next_steps(folder: Path, name: str, secrets: tuple[str, ...]) -> Iterator[str]:
     pulumi = called()
     yield f"wrote {folder / f'Pulumi.{name}.yaml'}; next, in that folder:"
-    yield f"  {f'make rehearse STACK={name}':50} the whole cluster on simulated machines"
-    yield f"  {f'{pulumi} login':50} where its state is kept, such as s3://BUCKET"
-    yield f"  {f'{pulumi} stack init {name}':50} asks for a passphrase, which opens the state"
+    yield f"  {f'make rehearse STACK={name}':50} try the cluster on simulated machines"
+    yield f"  {f'{pulumi} login':50} choose a state backend, such as s3://BUCKET"
+    yield f"  {f'{pulumi} stack init {name}':50} create the stack and set its passphrase"
     for secret in secrets:
         yield f"  {pulumi} config set --secret {secret} --stack {name}"
-    yield f"  {f'talos-stacks doctor --stack {name}':50} what is missing on this machine"
-    yield f"  {f'make up STACK={name}':50} shows what it will do, and asks"
+    yield f"  {f'talos-stacks doctor --stack {name}':50} check tools, backend and connectivity"
+    yield f"  {f'make up STACK={name}':50} preview, confirm and create the cluster"

@@ -1,95 +1,85 @@
-"""The files of a project, and its first stack file."""
+"""The files that a release writes into a project, and the text of a new stack file."""
 
 import importlib.metadata
-import json
-import re
-import shutil
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli import schema
-from talos_stacks.cli.write_files import put
-from talos_stacks.migration import yaml_writer as writing
+from talos_stacks.cli.new import requirements
+from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
+from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Noted
-from talos_stacks.project import DATA
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT
+from talos_stacks.project_lock import ProjectLock, digest
 
-_PROJECT = Path(__file__).parent / "project"
-_OF_ONE_STACK = re.compile(r"patches/(node|zone)/|patches/.*-takeover-")
-"""Patches for the machines of the checkout's own stacks."""
-_MANUAL = ("commands", "importing", "installing", "kubeadm", "lab", "manifests", "operations", "recipes", "scaleway")
-"""What of docs/ is about using the program."""
-RUN = ("provider/pulumi-resource-talos-lifecycle", "pipelines/run")
-"""The files of a project that are programs."""
-_NOTES = {
-    "talos": "what runs; an upgrade is this line",
-    "contract": "the Talos minor version the cluster was created with; it stays",
+LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
+EXECUTABLES = (LAUNCHER, "pipelines/run")
+_TEMPLATES = Path(__file__).parent / "project"
+_DOC_SUFFIXES = (".md", ".png", ".svg", ".jpg", ".jpeg", ".gif", ".webp")
+_VERSION_COMMENTS = {
+    "talos": "change this line to upgrade Talos",
+    "contract": "the Talos minor version that the cluster was created with; leave it when you upgrade",
 }
 
 
-def project_files() -> dict[str, str]:
-    """Return the files of a project by their paths in it."""
-    own = {path.name.replace("gitignore", ".gitignore"): path.read_text(encoding="utf-8") for path in _own()}
-    alone = ("stacks.mk", "renovate.json", RUN[0], *(f"docs/{name}.md" for name in _MANUAL))
-    same = [*alone, *_below("pipelines"), *_below("patches")]
+def project_files() -> dict[str, bytes]:
+    """Return the content of each file by its path in the project, except for the lock file."""
+    templates = sorted(path for path in _TEMPLATES.iterdir() if path.is_file())
+    docs = (name for name in _shipped("docs") if name.endswith(_DOC_SUFFIXES) and not name.startswith("docs/examples/"))
+    copied = ("stacks.mk", "renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"), *docs)
     return {
-        **own,
-        "requirements.txt": _requirements(),
-        str(schema.FILE): schema.text(),
-        **{name: (DATA / name).read_text(encoding="utf-8") for name in same if not _OF_ONE_STACK.match(name)},
+        **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
+        requirements.FILE: "\n".join([*requirements.release_lines(), *requirements.release_pins(), ""]).encode(),
+        schema.FILE.as_posix(): schema.text().encode(),
+        **{name: (DATA / name).read_bytes() for name in copied},
     }
 
 
-def _below(folder: str) -> list[str]:
-    return [path.relative_to(DATA).as_posix() for path in sorted((DATA / folder).rglob("*")) if path.is_file()]
+def _shipped(folder: str) -> Iterator[str]:
+    return (path.relative_to(DATA).as_posix() for path in sorted((DATA / folder).rglob("*")) if path.is_file())
 
 
-def _own() -> list[Path]:
-    return sorted(path for path in _PROJECT.iterdir() if path.is_file())
-
-
-def _requirements() -> str:
-    """The program, and all it needs as it was tested; the hashes are those of one registry's files."""
-    locked = (DATA / "requirements.txt").read_text(encoding="utf-8")
-    pinned = re.findall(r"^([a-z0-9][^\s\\]*==\S+(?: ; [^\\\n]+?)?)(?: \\)?$", locked, re.M)
-    return "\n".join([*_program(importlib.metadata.distribution("talos-stacks")), *pinned]) + "\n"
-
-
-def _program(installed: importlib.metadata.Distribution) -> Iterator[str]:
-    """Name the program by where it was installed from, which installers write down (PEP 610)."""
-    origin = json.loads(installed.read_text("direct_url.json") or "{}")
-    url = origin.get("url", "")
-    if not url:
-        yield f"talos-stacks=={installed.version}"
-        return
-    if url.startswith("file:"):
-        yield "# Only this machine has it. For others, and for pipelines, write the URL of a release's wheel here."
-    if "vcs_info" in origin:
-        url = f"{origin['vcs_info']['vcs']}+{url}@{origin['vcs_info']['commit_id']}"
-    digest = origin.get("archive_info", {}).get("hashes", {}).get("sha256")
-    yield f"talos-stacks @ {url}{f'#sha256={digest}' if digest else ''}"
+def release_lock(files: Mapping[str, bytes]) -> ProjectLock:
+    """Return the lock of a project that has the installed release's ``files``."""
+    digests = {name: digest(content) for name, content in files.items() if name != requirements.FILE}
+    return ProjectLock(
+        version=importlib.metadata.distribution(PROJECT).version,
+        built_in_patches=dict(fingerprints()),
+        files=dict(sorted({**digests, **built_in_digests()}.items())),
+        pins=requirements.release_pins(),
+    )
 
 
 def write_project(folder: Path) -> None:
-    """Write the files of a project into a new folder."""
-    put(project_files(), folder, force=False)
-    shutil.copy(DATA / "docs/rehearsal.png", folder / "docs")
-    for program in RUN:
-        (folder / program).chmod(0o755)
+    """Write the files of a project into a new or empty folder."""
+    files = project_files()
+    for name, content in {LOCK_FILE: release_lock(files).text().encode(), **files}.items():
+        path = folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+        if name in EXECUTABLES:
+            path.chmod(0o755)
 
 
 def stack_file(cluster: Mapping[str, Any]) -> str:
     """Return the text of a stack file."""
     versions = {
-        key: Noted(value, (_NOTES[key],)) if key in _NOTES else value for key, value in cluster["versions"].items()
+        key: Noted(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
+        for key, value in cluster["versions"].items()
     }
-    about = f"`make rehearse STACK={cluster['name']}` brings it up on simulated machines, without touching anything."
-    return writing.stack_file([about], {**cluster, "versions": versions})
+    header = f"`make rehearse STACK={cluster['name']}` creates this cluster on simulated machines."
+    return yaml_writer.stack_file([header], {**cluster, "versions": versions})
+
+
+def runs_in_virtualenv() -> bool:
+    """Return whether talos-stacks is installed in a virtual environment, to which a project can link."""
+    return sys.prefix != sys.base_prefix
 
 
 def link_environment(folder: Path) -> None:
-    """Let a project use the environment that this program is installed in, unless it has one."""
+    """Link the project's .venv to the running virtual environment, unless the project already has one."""
     environment = folder / ".venv"
-    if sys.prefix != sys.base_prefix and not environment.exists() and not environment.is_symlink():
+    if runs_in_virtualenv() and not environment.exists() and not environment.is_symlink():
         environment.symlink_to(sys.prefix)

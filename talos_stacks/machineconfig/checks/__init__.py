@@ -51,10 +51,13 @@ from talos_stacks.machineconfig.checks.deduplicate import (
     TALOS_REJECTS,
     is_duplicate,
 )
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
+from talos_stacks.machineconfig.checks.unapplied_keys import check_stack_keys
 from talos_stacks.machineconfig.checks.waivers import check_waivers, waived
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import shown_finding
+from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.topology import Topology
 
 S = TypeVar("S")
@@ -210,6 +213,7 @@ CHECKS: Mapping[str, str] = {
     _MERGE_FAILED: "Reject a patch that the Talos provider cannot merge into the machine config.",
     **{check.id: check.summary for check in FINAL_CHECKS},
     **{check.id: check.summary for check in STACK_CHECKS},
+    **{check: _summary(settings) for check, settings in SETTINGS.items()},
     talosctl.ID: _summary(talosctl.check_with_talosctl),
 }
 """The summary of every check, by id. These are the ids that a waiver can name."""
@@ -237,7 +241,10 @@ def patch_findings(
 
 
 def final_findings(
-    topology: Topology, patches: Mapping[str, Sequence[Patch]], patch_errors: Iterable[Finding] = ()
+    topology: Topology,
+    patches: Mapping[str, Sequence[Patch]],
+    patch_errors: Sequence[Finding] = (),
+    sources: Sources | None = None,
 ) -> Iterator[Finding]:
     """Yield the findings in the final configs, except those that duplicate one of ``patch_errors``.
 
@@ -272,7 +279,10 @@ def final_findings(
     findings += [
         shown_finding(replace(finding, check=talosctl.ID)) for finding in talosctl.check_with_talosctl(remaining)
     ]
-    yield from (finding for finding in findings if not any(is_duplicate(finding, other) for other in reported))
+    errors = [finding for finding in findings if finding.check not in _WARNING_IDS]
+    unapplied, explained = check_stack_keys(finals, patch_errors, errors, sources) if sources else ([], {})
+    unique = (finding for finding in findings if not any(is_duplicate(finding, other) for other in reported))
+    yield from (*(explained.get(finding, finding) for finding in unique), *unapplied)
 
 
 def _drop_unrendered_template_errors(findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
@@ -283,15 +293,18 @@ def _drop_unrendered_template_errors(findings: tuple[Finding, ...]) -> tuple[Fin
     )
 
 
-def check_all(topology: Topology, patches: Mapping[str, Sequence[Patch]], *, complete: bool = True) -> Checked:
+def check_all(
+    topology: Topology, patches: Mapping[str, Sequence[Patch]], *, complete: bool = True, sources: Sources | None = None
+) -> Checked:
     """Check the patches, the final configs and the waivers.
 
-    Pass ``complete=False`` if some node has no rendered patches. Unused waivers are then not reported.
+    Pass ``complete=False`` if some node has no rendered patches. Unused waivers are then not reported. Stack keys
+    are verified only with ``sources``, the files that the patches were rendered from.
     """
     in_patches = list(patch_findings(topology, patches, (*PATCH_CHECKS, *WARNING_CHECKS)))
     patch_warnings = [finding for finding in in_patches if finding.check in _WARNING_IDS]
     findings = [finding for finding in in_patches if finding.check not in _WARNING_IDS]
-    findings += (*final_findings(topology, patches, findings), *patch_warnings)
+    findings += (*final_findings(topology, patches, findings, sources), *patch_warnings)
     unwaived = _drop_unrendered_template_errors(
         said_once(finding for finding in findings if not waived(topology, finding))
     )

@@ -134,7 +134,8 @@ class _Replay:
         trace.follow(document.struct, history, before, document.values, cursor)
 
     def _origin(self, number: int | None) -> Origin:
-        return self._base if self._patch is None else Origin(self._patch.source, self._patch.line(number))
+        patch = self._patch
+        return Origin(patch.source, patch.line(number), is_built_in=patch.is_built_in) if patch else self._base
 
     def _remove(self, title: str, path: Path, steps: Steps) -> None:
         self._removed.append((title, path, steps))

@@ -30,6 +30,8 @@ class Origin:
     line: int | None = None
     title: str = ""
     folder: str = "patches/"
+    is_built_in: bool = False
+    """Whether the file is in the package. A project file at ``path`` would override it."""
 
     @property
     def path(self) -> str | None:
@@ -40,7 +42,8 @@ class Origin:
         """Return a location such as ``patches/all/10-hostname.yaml.j2:5``."""
         if not self.file:
             return self.title
-        return f"{self.path}" if self.line is None else f"{self.path}:{self.line}"
+        location = f"{self.path}" if self.line is None else f"{self.path}:{self.line}"
+        return f"{location} (built in)" if self.is_built_in else location
 
 
 @dataclass(frozen=True)

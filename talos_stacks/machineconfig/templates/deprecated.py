@@ -4,13 +4,14 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
+from functools import cached_property
 from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import Finding, Place
 from talos_stacks.machineconfig.ingress import Ingress, Subnets
 from talos_stacks.machineconfig.templates.context import NodeFacts
-from talos_stacks.topology import Waiver
+from talos_stacks.topology import Link, Waiver
 
 
 @dataclass(frozen=True)
@@ -20,6 +21,15 @@ class DeprecatedVariable:
     name: str
     successor: str
     value: Callable[[Any], object]
+
+
+class Format1Facts(NodeFacts):
+    """The facts for patches of the release that had ``facts.interface``, where ``facts.link`` meant something else."""
+
+    @cached_property
+    def link(self) -> Link | None:
+        """The bond or VLAN that holds the node's address, or None for a single port."""
+        return self.topology.link_of(self.node)
 
 
 def _node_networks(ingress: Ingress) -> Subnets:

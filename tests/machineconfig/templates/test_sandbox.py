@@ -321,7 +321,7 @@ def test_symlink_out_of_the_project_is_rejected_unread(tmp_path: Path, name: str
     (patches / name).parent.mkdir(parents=True)
     (patches / name).symlink_to(outside if "." not in name else outside / "10-a.yaml")
     findings = refused(stack(), "cp1", patches)
-    assert str(findings[0]).startswith(f"patches/{name}: is a link out of the project; ")
+    assert str(findings[0]).startswith(f"patches/{name}: is a symlink to a path outside the project; ")
     assert "hunter2" not in "".join(map(str, findings))
 
 
@@ -333,7 +333,7 @@ def test_include_is_limited_to_the_patches_directory(tmp_path: Path, name: str) 
     write(tmp_path, {"a": "hunter2"})
     (root / "manifests/out").symlink_to(tmp_path / "a")
     (finding,) = refused(stack(), "cp1", root)
-    assert "includes a file outside patches/" in finding.message or "by its whole path" in finding.message
+    assert "includes a file outside patches/" in finding.message or "by an absolute path" in finding.message
     assert "hunter2" not in str(finding)
 
 

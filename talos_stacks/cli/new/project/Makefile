@@ -1,25 +1,25 @@
-# `make help` lists what there is to do.
+# `make help` lists the targets.
 .DEFAULT_GOAL := help
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 BIN := .venv/bin
 
 .PHONY: help
-help: ## this list
+help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
-# `talos-stacks new` links .venv to the environment that it is in. Elsewhere, as in a pipeline, one is made here.
+# `talos-stacks new` links .venv to its own environment. In a fresh clone, as in CI, this rule creates one.
 $(BIN)/talos-stacks:
-	@echo "==> Python packages, as in requirements.txt"
+	@echo "==> Installing the Python packages in requirements.txt"
 	@rm -rf .venv
 	@python3 -m venv .venv
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check -r requirements.txt || { rm -rf .venv; exit 1; }
 
 .PHONY: setup
-setup: $(BIN)/talos-stacks ## the program in .venv; after a change in requirements.txt remove .venv first
+setup: $(BIN)/talos-stacks ## install talos-stacks in .venv; remove .venv first if requirements.txt has changed
 
 .PHONY: check
-check: setup ## what is wrong with the stack files and patches
+check: setup ## validate the stack files and patches
 	@$(BIN)/talos-stacks check
 
 include stacks.mk

@@ -1,6 +1,6 @@
-name: talos-stacks # the keys of stack files begin with it
+name: talos-stacks # the namespace of the stack file keys
 description: Talos Linux Kubernetes clusters, one stack file per environment
-requiredPulumiVersion: '>=3.274.1' # the program needs state migrations
+requiredPulumiVersion: '>=3.274.1' # for state migrations
 runtime:
   name: python
   options:
@@ -8,4 +8,4 @@ runtime:
     virtualenv: .venv
 plugins:
   providers:
-    - { name: talos-lifecycle, path: ./provider } # comes with the program
+    - { name: talos-lifecycle, path: ./provider } # part of talos-stacks

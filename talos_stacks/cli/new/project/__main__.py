@@ -1,4 +1,4 @@
-"""What pulumi runs: the program that requirements.txt names. It reads the stack file, and patches/ beside it."""
+"""The Pulumi program. It creates the cluster that the stack file and patches/ describe."""
 
 import talos_stacks
 

@@ -1,0 +1,402 @@
+"""The settings that each stack key must produce in a node's final machine config.
+
+They are derived from the topology and not from the built-in patches, so they also hold when a patch is missing or
+outdated. A setting lists only what matters: patches may add list entries and map keys around it.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.findings import Path
+from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.templates.context import NodeFacts
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.values import get
+
+_KUBEPRISM_PORT = 7445
+_INTERFACES = "machine.network.interfaces"
+_LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig", "BridgeConfig")
+
+
+@dataclass(frozen=True)
+class Form:
+    """One way in which a config can hold a setting."""
+
+    document: str
+    """The title or kind of a document. The fields of ``MAIN`` are also found in the Talos 1.14 documents."""
+    path: Path
+    value: Any
+    """What the value at the path must contain, or a predicate for it."""
+
+    def is_in(self, config: Configuration) -> bool:
+        """Return whether the config has this form."""
+        if self.document == MAIN:
+            roots = [config.fields]
+        else:
+            roots = [
+                document.values for document in config.documents if self.document in (document.title, document.kind)
+            ]
+        return any(_contains(get(root, *map(str, self.path)), self.value) for root in roots)
+
+
+@dataclass(frozen=True)
+class Setting:
+    """A part of the machine config that follows from a stack key."""
+
+    key: str
+    """The stack key. The keys of a node have no prefix."""
+    patch: str
+    """The built-in patch that writes the setting."""
+    forms: tuple[Form, ...]
+    """The forms that count. The first is the one that the built-in patch writes."""
+    is_implied: bool = False
+    """Whether every stack has the setting. An imported cluster may have run without it."""
+
+    def is_in(self, config: Configuration) -> bool:
+        """Return whether the config has the setting."""
+        return any(form.is_in(config) for form in self.forms)
+
+
+def _contains(actual: Any, expected: Any) -> bool:
+    if callable(expected):
+        return bool(expected(actual))
+    if isinstance(expected, Mapping):
+        return isinstance(actual, Mapping) and all(_contains(actual.get(key), item) for key, item in expected.items())
+    if isinstance(expected, list | tuple):
+        entries = actual if isinstance(actual, list | tuple) else ()
+        return all(any(_contains(entry, item) for entry in entries) for item in expected)
+    if actual is None:
+        return expected in (False, 0)  # Talos omits zero values
+    return str(actual) == str(expected)
+
+
+def _field(path: str, value: Any) -> Form:
+    return Form(MAIN, tuple(path.split(".")), value)
+
+
+def _document(title: str, value: Any, *path: str) -> Form:
+    return Form(title, path, value)
+
+
+def _setting(key: str, patch: str, *forms: Form, is_implied: bool = False) -> Setting:
+    return Setting(key, f"{patch}.yaml.j2", forms, is_implied)
+
+
+def _by_contract(facts: NodeFacts, field: Form, document: Form) -> tuple[Form, Form]:
+    return (document, field) if facts.in_documents else (field, document)
+
+
+def _mentions(*texts: object) -> Callable[[Any], bool]:
+    return lambda actual: all(str(text) in str(actual) for text in texts)
+
+
+def _is_filesystem(name: str) -> Callable[[Any], bool]:
+    return lambda actual: (get(actual, "type") or "xfs") == name
+
+
+def _site_key(facts: NodeFacts, field: str, key: str) -> str:
+    """Return a network key as it is written for the node: in its zone if the zone sets it."""
+    zone = facts.topology.zones.get(facts.node.zone or "")
+    return f"zones.{facts.node.zone}.{key}" if zone and getattr(zone, field) else f"network.{key}"
+
+
+def _hostname(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the node's name as its hostname."""
+    name = facts.node.name
+    forms = (_document("HostnameConfig", name, "hostname"), _field("machine.network.hostname", name))
+    yield _setting("name", "all/10-hostname", *forms[:: 1 if facts.hostname_is_a_document else -1], is_implied=True)
+
+
+def _installer(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the installer with the node's Talos version and image schematic."""
+    if facts.topology.installs(facts.node):
+        for key in ("versions.talos", "images"):
+            yield _setting(key, "all/15-install", _field("machine.install.image", facts.installer), is_implied=True)
+
+
+def _on_any_link(facts: NodeFacts, fields: Mapping[str, Any], values: Mapping[str, Any]) -> tuple[Form, ...]:
+    in_fields = (_field(_INTERFACES, [fields]), _field(_INTERFACES, [{"vlans": [fields]}]))
+    in_documents = tuple(_document(kind, values) for kind in _LINK_KINDS)
+    return (*in_documents, *in_fields) if facts.in_documents else (*in_fields, *in_documents)
+
+
+def _network(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the node's link, addresses, gateways and VIPs."""
+    if facts.link is None:
+        return
+    patch = "all/21-links" if facts.in_documents else "all/20-network"
+    if facts.leases:
+        forms = _by_contract(facts, _field(_INTERFACES, [{"dhcp": True}]), _document("DHCPv4Config", {}))
+        yield _setting("platform.dhcp", "all/22-addresses" if facts.in_documents else patch, *forms)
+    else:
+        for address in facts.addresses:
+            links = _on_any_link(facts, {"addresses": [address]}, {"addresses": [{"address": address}]})
+            yield _setting("address", patch, *links, is_implied=True)
+        for gateway in facts.gateways:
+            route = {"routes": [{"gateway": gateway}]}
+            yield _setting(_site_key(facts, "gateways", "gateway"), patch, *_on_any_link(facts, route, route))
+    for vip in facts.vips:
+        document, shared = _document(f"Layer2VIPConfig/{vip}", {}), {"vip": {"ip": vip}}
+        fields = (_field(_INTERFACES, [shared]), _field(_INTERFACES, [{"vlans": [shared]}]))
+        if vip in facts.vip_documents:
+            yield _setting("network.vip", "all/22-addresses", document, *fields)
+        else:
+            yield _setting("network.vip", patch, *fields, document)
+    yield from _named_link(facts, patch)
+
+
+def _named_link(facts: NodeFacts, patch: str) -> Iterator[Setting]:
+    topology, node = facts.topology, facts.node
+    link = topology.link_of(node)
+    if link is None:
+        if name := node.interface or topology.network.interface:
+            forms = _by_contract(facts, _field(_INTERFACES, [{"interface": name}]), _document(f"LinkConfig/{name}", {}))
+            yield _setting("interface" if node.interface else "network.interface", patch, *forms)
+        return
+    mtu = {"mtu": link.mtu} if link.mtu else {}
+    vlan_mtu = {"mtu": link.vlan.mtu} if link.vlan and link.vlan.mtu else {}
+    if not facts.in_documents:
+        ports = [{"busPath": port} for port in link.bond.members] if link.bond else []
+        bond = {"bond": {"deviceSelectors": ports, **facts.bond_options}} if link.bond else {}
+        vlans = {"vlans": [{"vlanId": link.vlan.id, **vlan_mtu}]} if link.vlan else {}
+        yield _setting("link", patch, _field(_INTERFACES, [{"interface": link.name, **mtu, **bond, **vlans}]))
+        return
+    kind = "BondConfig" if link.bond else "LinkConfig"
+    yield _setting("link", patch, _document(f"{kind}/{link.name}", {**mtu, **facts.bond_options}))
+    for port in facts.ports:
+        yield _setting(
+            "link", patch, _document(f"LinkAliasConfig/{port['name']}", port["selector"], "selector", "match")
+        )
+    if link.vlan:
+        vlan = {"parent": link.name, "vlanID": link.vlan.id, **vlan_mtu}
+        yield _setting("link", patch, _document(f"VLANConfig/{facts.addressed_link}", vlan))
+
+
+def _other_links(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the links in a node's otherLinks."""
+    for interface in facts.other_interfaces:
+        yield _setting("otherLinks", "all/23-other-links", _field(_INTERFACES, [interface]))
+    for document in facts.other_links:
+        values = {key: value for key, value in document.items() if key not in ("kind", "name")}
+        yield _setting("otherLinks", "all/23-other-links", _document(f"{document['kind']}/{document['name']}", values))
+
+
+def _dns(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the stack file's nameservers."""
+    if servers := facts.site.nameservers:
+        document = _document("ResolverConfig", [{"address": server} for server in servers], "nameservers")
+        forms = _by_contract(facts, _field("machine.network.nameservers", servers), document)
+        yield _setting(_site_key(facts, "nameservers", "nameservers"), "all/25-dns", *forms)
+
+
+def _time(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the stack file's time servers."""
+    if servers := facts.site.time_servers:
+        document = _document("TimeSyncConfig", servers, "ntp", "servers")
+        forms = _by_contract(facts, _field("machine.time.servers", servers), document)
+        yield _setting(_site_key(facts, "time_servers", "timeServers"), "all/26-time", *forms)
+
+
+def _proxy(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the hosts that bypass the HTTP proxy."""
+    if proxy := facts.site.proxy:
+        form = _field("machine.env.no_proxy", lambda actual: actual and {*proxy.no_proxy} <= {*actual.split(",")})
+        yield _setting(_site_key(facts, "proxy", "proxy"), "all/27-proxy", form)
+
+
+def _registries(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the stack file's registry mirrors."""
+    key = _site_key(facts, "registry_mirrors", "registryMirrors")
+    if (zone := facts.topology.zones.get(facts.node.zone or "")) and zone.registry_mirrors_of:
+        key = f"zones.{facts.node.zone}.registryMirrorsOf"
+    for registry, urls in facts.site.registry_mirrors.items():
+        field = Form(MAIN, ("machine", "registries", "mirrors", registry, "endpoints"), urls)
+        document = _document(f"RegistryMirrorConfig/{registry}", [{"url": url} for url in urls], "endpoints")
+        yield _setting(key, "all/28-registries", *_by_contract(facts, field, document))
+
+
+def _firewall(facts: NodeFacts) -> Iterator[Setting]:
+    """Require that the firewall blocks by default, and has rules for the subnets and ports in the stack file."""
+    topology, firewall = facts.topology, facts.topology.firewall
+    if firewall is None:
+        return
+    yield _setting("firewall", "all/29-firewall", _document("NetworkDefaultActionConfig", "block", "ingress"))
+    keys = {
+        "talos-api": ("firewall.talosApi", firewall.talos_api),
+        "kubelet": ("firewall.kubelet", firewall.kubelet),
+        "kubernetes-api": ("firewall.kubernetesApi", firewall.kubernetes_api),
+    }
+    for rule in facts.ingress.rules:
+        is_cni_rule = topology.network.cni_ports and rule.name.startswith("pod-network")
+        key, subnets = ("network.cniPorts", rule.subnets) if is_cni_rule else keys.get(rule.name, ("", ()))
+        for subnet in subnets:  # by content, because rules can have any name and can be split up
+            values = {"portSelector": {"protocol": rule.protocol, "ports": rule.ports}, "ingress": [{"subnet": subnet}]}
+            forms = (_document(f"NetworkRuleConfig/{rule.name}", values), _document("NetworkRuleConfig", values))
+            yield _setting(key, "all/29-firewall", *forms)
+
+
+def _kubeprism(facts: NodeFacts) -> Iterator[Setting]:
+    """Require KubePrism on port 7445 if pods cannot use the kubernetes Service to reach the API server."""
+    manifests = facts.topology.manifests
+    uses = {
+        "network.kubeProxy": not facts.topology.network.kube_proxy,
+        "manifests.folders": "scaleway" in manifests.folders,
+        "manifests.charts": any(str(_KUBEPRISM_PORT) in str(chart.values) for chart in manifests.charts.values()),
+    }
+    for key in filter(uses.get, uses):
+        form = _field("machine.features.kubePrism", {"enabled": True, "port": _KUBEPRISM_PORT})
+        yield _setting(key, "all/31-kubeprism", form, is_implied=True)
+
+
+def _kubelet(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the kubelet's node IP subnets, the external cloud provider and the sysctl for gVisor."""
+    topology = facts.topology
+    # The kubelet-subnets check verifies which address the subnets select.
+    yield _setting(
+        "network.nodes", "all/40-kubelet", _field("machine.kubelet.nodeIP.validSubnets", bool), is_implied=True
+    )
+    if "scaleway" in topology.manifests.folders:
+        yield _setting(
+            "manifests.folders", "all/66-cloud-provider", _field("cluster.externalCloudProvider.enabled", True)
+        )
+    if "siderolabs/gvisor" in topology.image_of(facts.node).extensions:
+        form = Form(MAIN, ("machine", "sysctls", "user.max_user_namespaces"), lambda limit: limit not in (None, "0"))
+        yield _setting(f"images.{facts.node.image}.extensions", "all/43-gvisor", form, is_implied=True)
+
+
+def _role(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the labels and taints of the node's role."""
+    role = facts.node.known_role
+    labels_key, taints_key = (
+        f"roles.{role.name}.{key}" if role.name in facts.topology.roles else "role" for key in ("labels", "taints")
+    )
+    for name, value in role.labels.items():
+        yield _setting(labels_key, "all/44-role", Form(MAIN, ("machine", "nodeLabels", name), value))
+    for (name, value), registered in zip(role.taints.items(), role.registered_taints, strict=True):
+        by_kubelet = _field("machine.kubelet.extraConfig.registerWithTaints", [registered])
+        by_talos = Form(MAIN, ("machine", "nodeTaints", name), value)
+        yield _setting(taints_key, "all/44-role", *_by_contract(facts, by_kubelet, by_talos))
+
+
+def _disk_encryption(facts: NodeFacts) -> Iterator[Setting]:
+    """Require that the system and user volumes are encrypted with the keys in diskEncryption."""
+    encryption = facts.node.disk_encryption
+    for kind, name in facts.encrypted_volumes:
+        keys = [{field: value for field, value in key.items() if field != "slot"} for key in facts.disk_keys]
+        if encryption and encryption.passphrase and name != "STATE":
+            keys.append({"static": {"passphrase": bool}})
+        values = {"provider": "luks2", "keys": keys}
+        forms = [_document(f"{kind}/{name}", values, "encryption")]
+        if kind == "VolumeConfig":
+            forms.append(_field(f"machine.systemDiskEncryption.{name.lower()}", values))
+        yield _setting("diskEncryption", "all/45-encryption", *forms)
+
+
+def _volumes(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the node's local volumes, their kubelet mounts and its disk for EPHEMERAL."""
+    for local in facts.volumes.values():
+        provisioning = {"diskSelector": {"match": facts.disk_expression(local.disk)}, "minSize": local.volume.min_size}
+        values = {"provisioning": provisioning, "filesystem": _is_filesystem(local.volume.filesystem)}
+        yield _setting("volumes", "worker/45-volumes", _document(f"UserVolumeConfig/{local.name}", values))
+        if not facts.in_documents:
+            form = _field("machine.kubelet.extraMounts", [{"source": local.mount_point}])
+            yield _setting("volumes", "worker/45-volumes", form)
+    if facts.ephemeral:
+        selector = {"diskSelector": {"match": facts.disk_expression(facts.ephemeral)}}
+        form = _document("VolumeConfig/EPHEMERAL", selector, "provisioning")
+        yield _setting("ephemeral", "platform/scaleway/45-ephemeral", form)
+
+
+def _certificates(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the SANs of the Talos API and Kubernetes API certificates."""
+    yield _setting("address", "all/60-certificates", _field("machine.certSANs", facts.cert_sans), is_implied=True)
+    if facts.node.is_controlplane:
+        api_server = facts.topology.api_server
+        for key, names in (
+            ("apiServer.certSANs", api_server.cert_sans),
+            ("apiServer.loadBalancers", api_server.load_balancers),
+            ("network.vip", facts.topology.network.vips),
+        ):
+            # Talos adds the endpoint's host by itself.
+            if others := [name for name in names if str(name) != facts.topology.endpoint.host]:
+                yield _setting(key, "controlplane/60-certificates", _field("cluster.apiServer.certSANs", others))
+
+
+def _etcd(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the subnets from which etcd selects its advertised address."""
+    if facts.node.is_controlplane:  # the etcd-subnets check verifies which address they select
+        form = _field("cluster.etcd.advertisedSubnets", bool)
+        yield _setting("network.nodes", "controlplane/50-etcd", form, is_implied=True)
+
+
+def _manifests(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the manifests for kubelet serving certificates and for GitOps."""
+    if not facts.node.is_controlplane:
+        return
+    if serving := facts.topology.kubelet.serving_certificates:
+        form = _field("cluster.extraManifests", [_mentions(serving.approver), _mentions(serving.metrics_server)])
+        yield _setting("kubelet.servingCertificates", "controlplane/41-serving-certificates", form)
+    if gitops := facts.topology.manifests.gitops:
+        patch = f"controlplane/68-{gitops.tool}"
+        source = _mentions(gitops.repository, gitops.path, gitops.revision, "prune: true" if gitops.prune else "")
+        yield _setting("manifests.gitops", patch, _field("cluster.inlineManifests", [{"contents": source}]))
+        if gitops.is_over_ssh:
+            key = _mentions(*gitops.known_hosts, "identity:") if gitops.tool == "flux" else _mentions("sshPrivateKey:")
+            yield _setting("manifests.gitops", f"{patch}-key", _field("cluster.inlineManifests", [{"contents": key}]))
+
+
+def managed_fields(facts: NodeFacts) -> Iterator[Setting]:
+    """Yield the fields whose values other checks compare, so that their findings can name a disabled patch.
+
+    The forms have a path but no value.
+    """
+    topology, node = facts.topology, facts.node
+    selects_disk = node.selected_disk and not facts.in_documents
+    oidc = (
+        _document("KubeAuthenticationConfig", None)
+        if facts.in_documents
+        else _field("cluster.apiServer.extraArgs", None)
+    )
+    yield _setting("apiServer.oidc", "controlplane/55-oidc", oidc)
+    yield _setting("zone", "all/42-zone", Form(MAIN, ("machine", "nodeLabels", "topology.kubernetes.io/zone"), None))
+    for key, patch, *paths in (
+        (
+            "installDisk" if node.selected_disk else "platform.kind",
+            f"platform/{topology.platform.kind}/15-install" if selects_disk else "all/15-install",
+            "machine.install.disk",
+            "machine.install.diskSelector",
+        ),
+        (_site_key(facts, "proxy", "proxy"), "all/27-proxy", "machine.env"),
+        ("network.dnsDomain", "all/30-cluster-network", "cluster.network.dnsDomain"),
+        ("network.podSubnets", "all/30-cluster-network", "cluster.network.podSubnets"),
+        ("network.serviceSubnets", "all/30-cluster-network", "cluster.network.serviceSubnets"),
+        ("network.cni", "controlplane/30-cluster-network", "cluster.network.cni.name"),
+        ("network.kubeProxy", "controlplane/30-cluster-network", "cluster.proxy.disabled"),
+        ("network.discovery", "all/35-discovery", "cluster.discovery.enabled"),
+        ("kubelet.servingCertificates", "all/40-kubelet", "machine.kubelet.extraArgs.rotate-server-certificates"),
+        ("allowSchedulingOnControlPlanes", "controlplane/65-scheduling", "cluster.allowSchedulingOnControlPlanes"),
+    ):
+        yield _setting(key, patch, *(_field(path, None) for path in paths))
+
+
+SETTINGS: Mapping[str, Callable[[NodeFacts], Iterator[Setting]]] = {
+    "unapplied-hostname": _hostname,
+    "unapplied-installer": _installer,
+    "unapplied-network": _network,
+    "unapplied-other-links": _other_links,
+    "unapplied-dns": _dns,
+    "unapplied-time": _time,
+    "unapplied-proxy": _proxy,
+    "unapplied-registries": _registries,
+    "unapplied-firewall": _firewall,
+    "unapplied-kubeprism": _kubeprism,
+    "unapplied-kubelet": _kubelet,
+    "unapplied-role": _role,
+    "unapplied-disk-encryption": _disk_encryption,
+    "unapplied-volumes": _volumes,
+    "unapplied-certificates": _certificates,
+    "unapplied-etcd": _etcd,
+    "unapplied-manifests": _manifests,
+}
+"""The settings by check id. Each topic has its own id, so that waiving one does not hide the loss of another."""

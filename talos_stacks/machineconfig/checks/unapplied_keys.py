@@ -1,0 +1,172 @@
+"""Reject stack keys that do not reach a node's machine config, and name the patch that is responsible."""
+
+import re
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from talos_stacks.findings import Finding, Path, Place, join_names
+from talos_stacks.machineconfig.built_in import built_in_patches, patch_id
+from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Form, Setting, managed_fields
+from talos_stacks.machineconfig.checks.waivers import waived
+from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.paths import MAIN, written
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.templates.context import NodeFacts
+
+_IMPORTED_PATCH = re.compile(r"/(70-.+-without|71-.+-imported)\.yaml\.j2$")
+"""The patches in which ``talos-stacks import`` records how a running cluster differs from a new one."""
+
+
+@dataclass(frozen=True)
+class _Cause:
+    """The file that keeps a setting out of the config."""
+
+    file: str
+    problem: str
+    fix: str
+
+
+def check_stack_keys(
+    finals: Iterable[Final], patch_errors: Sequence[Finding], config_errors: Sequence[Finding], sources: Sources
+) -> tuple[list[Finding], Mapping[Finding, Finding]]:
+    """Verify the stack keys against the final configs.
+
+    Args:
+        finals: The configs to verify.
+        patch_errors: The errors in the patches, including waived ones. They are not repeated.
+        config_errors: The errors that other checks found in the configs, including waived ones. They are not repeated.
+        sources: The patch files, to tell a disabled built-in patch from an overridden one.
+
+    Returns:
+        The new findings, and replacements for those ``config_errors`` that a built-in patch would have prevented.
+    """
+    by_node: dict[str, list[Finding]] = {}
+    for error in (*patch_errors, *config_errors):
+        for name in error.place.nodes:
+            by_node.setdefault(name, []).append(error)
+    findings: list[Finding] = []
+    replacements: dict[Finding, Finding] = {}
+    for final in finals:
+        if not final.lenient:  # values that could not be decoded are missing for that reason
+            check = _NodeCheck(final, by_node.get(final.node.name, []), sources)
+            findings += check.findings()
+            replacements |= check.replacements
+    return findings, replacements
+
+
+class _NodeCheck:
+    """The verification of one node. It regenerates configs only to explain a missing setting."""
+
+    def __init__(self, final: Final, errors: Sequence[Finding], sources: Sources) -> None:
+        self._final, self._errors, self._sources = final, errors, sources
+        self._partial_configs: dict[int, Final | Finding] = {}
+        self.replacements: dict[Finding, Finding] = {}
+
+    def findings(self) -> list[Finding]:
+        """Return one finding for each check and cause, and fill ``replacements``."""
+        facts = NodeFacts(self._final.topology, self._final.node)
+        for setting in managed_fields(facts) if self._errors else ():
+            self._explain_errors(setting)
+        missing: dict[tuple[str, _Cause], list[Setting]] = {}
+        for check, settings in SETTINGS.items():
+            for setting in settings(facts):
+                if not setting.is_in(self._final.configuration) and (cause := self._unreported_cause(setting)):
+                    missing.setdefault((check, cause), []).append(setting)
+        return [self._finding(check, cause, settings) for (check, cause), settings in missing.items()]
+
+    def _finding(self, check: str, cause: _Cause, settings: list[Setting]) -> Finding:
+        keys = list(dict.fromkeys(setting.key for setting in settings))
+        title, path = self._locate(settings[0].forms[0])
+        subject = f"stack key {keys[0]} does" if len(keys) == 1 else f"stack keys {join_names(keys)} do"
+        message = f"{subject} not reach {written(title, path)}: {cause.problem}"
+        place = Place(cause.file, None, path, title, (self._final.node.name,))
+        return Finding(place, message, f"{cause.fix}, or waive this check", check=check)
+
+    def _unreported_cause(self, setting: Setting) -> _Cause | None:
+        """Return why a setting is missing, or None if that is accepted or another check reports it."""
+        if self._explain_errors(setting):
+            return None
+        topology = self._final.topology
+        related = list(self._related_errors(setting))
+        if not all(waived(topology, error) for error in related):
+            return None
+        cause = self._cause(setting)
+        if setting.is_implied and _IMPORTED_PATCH.search(cause.file):
+            return None
+        # A waiver for the same file and path already accepts this. An error in the file has to be fixed first.
+        is_reported = any(
+            error.place.file == cause.file and (error in related or not waived(topology, error))
+            for error in self._errors
+        )
+        return None if is_reported else cause
+
+    def _explain_errors(self, setting: Setting) -> bool:
+        """Point errors about a setting to its replaced built-in patch. Return whether there were any."""
+        errors = [error for error in self._related_errors(setting) if self._has_no_culprit(error, setting)]
+        cause = self._replacement(setting.patch) if errors else None
+        if cause is None:
+            return False
+        for error in errors:
+            message = f"{error.message} (stack key {setting.key}): {cause.problem}"
+            place = replace(error.place, file=cause.file, line=None)
+            self.replacements.setdefault(error, replace(error, place=place, message=message, cure=cause.fix))
+        return True
+
+    @staticmethod
+    def _has_no_culprit(error: Finding, setting: Setting) -> bool:
+        """Return whether an error is located in no file, or in a built-in patch that only set a neighboring value."""
+        source = error.place.file.removeprefix(in_patches(""))
+        return not source or (source in built_in_patches() and source != setting.patch)
+
+    def _related_errors(self, setting: Setting) -> Iterator[Finding]:
+        places = [self._locate(form) for form in setting.forms] if self._errors else []
+        return (error for error in self._errors if any(_overlaps(error.place, *place) for place in places))
+
+    def _locate(self, form: Form) -> tuple[str, Path]:
+        return self._final.place(form.path) if form.document == MAIN else (form.document, form.path)
+
+    def _cause(self, setting: Setting) -> _Cause:
+        patches = self._final.patches
+        ids = [patch_id(patch.source) for patch in patches]
+        count = ids.index(patch_id(setting.patch)) + 1 if patch_id(setting.patch) in ids else 0
+        if count and self._has_setting_after(count, setting):
+            counts = range(count + 1, len(patches))
+            index = count + bisect_left(counts, True, key=lambda number: not self._has_setting_after(number, setting))
+            return _Cause(patches[index].file, "this patch changes or deletes it", "remove that from the patch")
+        fallback = _Cause(in_patches(setting.patch), "this patch does not set it", "restore the patch")
+        return self._replacement(setting.patch) or fallback
+
+    def _has_setting_after(self, count: int, setting: Setting) -> bool:
+        """Return whether the config has a setting after the first ``count`` patches."""
+        final = self._final
+        if count not in self._partial_configs:
+            self._partial_configs[count] = made(final.topology, final.node, final.patches[:count])
+        partial = self._partial_configs[count]
+        return isinstance(partial, Final) and setting.is_in(partial.configuration)
+
+    def _replacement(self, built_in: str) -> _Cause | None:
+        """Return how the project disables, lacks or overrides a built-in patch, or None if the patch is intact."""
+        sources, name = self._sources, patch_id(built_in)
+        folder = built_in.rpartition("/")[0]
+        if marker := sources.disabled_in(folder).get(name):
+            return _Cause(in_patches(marker), f"this file disables the built-in patch {built_in}", "delete this file")
+        path, source = next((file for file in sources.files(folder) if patch_id(file[1]) == name), (None, built_in))
+        original = built_in_patches().get(built_in)
+        if path is None:
+            fix = "run `talos-stacks update`" if original else "restore the file"
+            return _Cause(
+                in_patches(source), "this patch is missing from the project's copies of the built-in patches", fix
+            )
+        if original is None or path == original or sources.text(path) == sources.text(original):
+            return None
+        fix = "delete this file to use the built-in patch" if sources.inherits else "run `talos-stacks update`"
+        return _Cause(in_patches(source), "this file replaces the built-in patch", f"add the setting to it, or {fix}")
+
+
+def _overlaps(place: Place, title: str, path: Path) -> bool:
+    """Return whether a finding is at, above or below a path. ``title`` can also be a document kind."""
+    if title not in (place.document, place.document.partition("/")[0]) or (title == MAIN and not place.path):
+        return False
+    return all(ours == theirs for ours, theirs in zip(place.path, path, strict=False))

@@ -1,0 +1,265 @@
+"""`talos-stacks update`."""
+
+import io
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.new import files as release_files
+from talos_stacks.cli.new.requirements import LOCAL_NOTE, release_lines, release_pins
+from talos_stacks.cli.update.changes import commit, staged
+from talos_stacks.cli.update.plan import plan_update
+from talos_stacks.cli.update.requirements import merge_requirements
+from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.checks.configuration import made
+from talos_stacks.project_lock import ProjectLock, digest
+from talos_stacks.topology import stackfile
+from tests.cli.conftest import Run
+from tests.projects import copied_checkout, old_project, read_files, released_files, write_files
+
+TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.j2"
+GUARD = "patches/requires-newer-talos-stacks.txt"
+Update = Callable[..., tuple[int, str, str]]
+
+
+@pytest.fixture(autouse=True)
+def no_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", io.StringIO())
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    return old_project(tmp_path / "project")
+
+
+@pytest.fixture
+def update(run: Run, tmp_path: Path) -> Update:
+    return lambda *options: run("update", "--project", str(tmp_path / "project"), *options)
+
+
+def configs(project: Path) -> dict[str, str]:
+    """Return the final machine configs of the project's only stack, which must be valid."""
+    (name,) = stackfile.names(project)
+    plan = make_plan(stackfile.read(name, project).config["cluster"], patches=project / "patches")
+    return {node.name: made(plan.topology, node, plan.patches[node.name]).text for node in plan.topology.nodes}
+
+
+def own_patches(project: Path) -> set[str]:
+    return {name for name in read_files(project) if name.startswith("patches/")} - {"patches/README.md", GUARD}
+
+
+def append(path: Path, text: str) -> None:
+    path.write_text(path.read_text() + text)
+
+
+def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run: Run, tmp_path: Path) -> None:
+    before = configs(project)
+    code, out, _ = update("--yes")
+    assert code == 0 and "no machine config changes" in out and "left to you" not in out
+    assert configs(project) == before
+    run("new", str(tmp_path / "new"), "--empty")
+    updated = read_files(project)
+    del updated[GUARD], updated["Pulumi.homelab.yaml"]
+    new = read_files(tmp_path / "new")
+    assert updated.items() <= new.items()
+    assert all(name.startswith("docs/") for name in new.keys() - updated.keys()), "the fixture has deleted these"
+    assert (project / ".venv").resolve() == Path(sys.prefix).resolve()
+    assert update() == (0, f"{project} is up to date with talos-stacks 0.1.0\n", "")
+
+
+def test_dry_run_shows_the_diff_and_writes_nothing(project: Path, update: Update) -> None:
+    before = read_files(project)
+    code, out, _ = update("--dry-run")
+    assert code == 0 and f"delete {TIME}\n" in out and "+requiredPulumiVersion: '>=3.274.1'" in out
+    assert update()[0] == 1, "needs --yes"
+    assert read_files(project) == before and not (project / ".venv").is_symlink()
+
+
+def test_modified_renamed_and_deleted_copies_keep_their_effect(project: Path, update: Update) -> None:
+    append(project / TIME, "---\nmachine: {sysctls: {vm.swappiness: '1'}}\n")
+    (project / DISCOVERY).unlink()
+    (project / "patches/all/25-dns.yaml.j2").rename(project / "patches/all/75-dns.yaml.j2")
+    before = configs(project)
+    code, out, _ = update("--yes")
+    assert code == 0 and f"{TIME} is kept and overrides the built-in patch" in out
+    assert configs(project) == before
+    disabled = {f"{DISCOVERY}.disabled", "patches/all/25-dns.yaml.j2.disabled"}
+    assert own_patches(project) == {TIME, "patches/all/75-dns.yaml.j2", *disabled}
+
+
+@pytest.mark.parametrize("stack", ["homelab", "prod"])
+def test_patches_newer_than_the_project_are_enabled(stack: str, update: Update, tmp_path: Path) -> None:
+    project = copied_checkout(tmp_path / "project", "98bf0404", stack)
+    before = configs(project)
+    code, out, _ = update("--yes")
+    assert code == 0 and own_patches(project) == set()
+    assert "no machine config changes" in out and configs(project) == before
+    assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
+    assert "talos-lifecycle" in (project / "Pulumi.yaml").read_text()
+
+
+def test_machine_config_change_is_shown_by_node(update: Update, tmp_path: Path) -> None:
+    project = copied_checkout(tmp_path / "project", "98bf0404", "lab")
+    stack = project / "Pulumi.lab.yaml"
+    stack.write_text(stack.read_text().replace("role: worker", "role: system", 1))
+    code, out, _ = update("--dry-run")
+    assert code == 0 and "the machine config of 1 node changes:\n  lab/lab-worker-01:" in out
+    assert "talos-stacks/role" in out
+
+
+def test_conflict_leaves_patches_alone_until_it_is_resolved(update: Update, tmp_path: Path) -> None:
+    project = copied_checkout(tmp_path / "project", "98bf0404", "prod")
+    firewall = project / "patches/all/29-firewall.yaml.j2"  # it relies on copies that no longer have a built-in patch
+    append(firewall, "{# ours #}\n")
+    before, patches = configs(project), own_patches(project)
+    code, out, _ = update("--yes")
+    assert code == 2 and "conflict: patches/ keeps its copies" in out and "[firewall-locks-out]" in out
+    assert (configs(project), own_patches(project)) == (before, patches)
+    assert (project / "stacks.mk").exists() and update()[0] == 2
+    firewall.write_bytes(released_files("98bf0404")["patches/all/29-firewall.yaml.j2"])
+    assert update("--yes")[0] == 0 and own_patches(project) == set()
+
+
+def test_invalid_stack_file_is_a_conflict(project: Path, update: Update) -> None:
+    (project / "Pulumi.other.yaml").write_text("config: {talos-stacks:cluster: {name: other}}\n")
+    code, out, _ = update("--yes")
+    assert code == 2 and "  other: " in out and (project / TIME).exists()
+
+
+def test_changed_and_deleted_files_are_left_alone(project: Path, update: Update) -> None:
+    append(project / "Makefile", "ours:\n\ttrue\n")
+    append(project / "Pulumi.yaml", "backend: {url: 's3://ours'}\n")
+    (project / "renovate.json").unlink()
+    (project / "stacks.mk").rename(project / "shared.mk")
+    (project / "stacks.mk").symlink_to("shared.mk")
+    before = read_files(project)
+    _, out, _ = update("--yes")
+    after = read_files(project)
+    assert all(after[name] == before[name] for name in ("Makefile", "stacks.mk")) and "renovate.json" not in after
+    assert "Makefile has your changes and is kept; merge the new version from out/talos-stacks-update/Makefile" in out
+    assert after["out/talos-stacks-update/Makefile"] == release_files.project_files()["Makefile"]
+    assert b"s3://ours" in after["Pulumi.yaml"] and b"'>=3.274.1'" in after["Pulumi.yaml"]
+    assert "is up to date" in update()[1]
+
+
+def test_lock_file_identifies_the_files_of_a_later_release(update: Update, run: Run, tmp_path: Path) -> None:
+    project = tmp_path / "project"
+    run("new", str(project), "--empty")
+    write_files(project, {"Pulumi.lab.yaml": released_files("f5a527b9")["Pulumi.lab.yaml"]})
+    earlier = {"stacks.mk": b"earlier\n", "docs/moved/page.md": b"earlier\n", TIME: b"{# earlier #}\n"}
+    write_files(project, earlier)
+    append(project / "requirements.txt", "dropped==1.0\n")
+    lock = json.loads((project / "talos-stacks.json").read_text())
+    lock["files"] |= {name: digest(content) for name, content in earlier.items()}
+    lock["pins"].append("dropped==1.0")
+    lock["builtInPatches"]["controlplane/50-etcd.yaml.j2"] = "0"
+    lock["version"] = "9.0.0"
+    (project / "talos-stacks.json").write_text(json.dumps(lock))
+    code, out, _ = update("--yes")
+    assert code == 0 and "no machine config changes" not in out and "this is a downgrade" in out
+    assert "the built-in patches/controlplane/50-etcd.yaml.j2 has changed; it applies to lab-controlplane-01" in out
+    files = read_files(project)
+    assert all(files[name] == content for name, content in release_files.project_files().items())
+    assert not (project / "docs/moved").exists() and own_patches(project) == set()
+
+
+def test_checkout_is_rejected(project: Path, update: Update) -> None:
+    (project / "pyproject.toml").write_text('[project]\nname = "talos-stacks"\n')
+    code, _, err = update("--yes")
+    assert code == 1 and "update it with `git pull`" in err
+
+
+def test_project_works_after_every_step_and_resumes(update: Update, tmp_path: Path) -> None:
+    """The oldest release has copies that are only valid together, such as its three firewall patches."""
+    project = copied_checkout(tmp_path / "project", "98bf0404", "lab")
+    append(project / "Pulumi.lab.yaml", "    firewall: {talosApi: [0.0.0.0/0]}\n")
+    before, plan = configs(project), plan_update(project)
+    states = []
+    with staged(project, plan.files) as pairs:
+        for change, pair in zip(plan.files, pairs, strict=True):
+            commit(project, [pair])
+            if not change.name.startswith(("docs/", "pipelines/")):
+                assert configs(project) == before, change.name
+            if change.name == "talos-stacks.json":
+                states.append({name: text for name, text in read_files(project).items() if not name.endswith(".new")})
+    interrupted = write_files(tmp_path / "interrupted", states[0])
+    with staged(interrupted, plan_update(interrupted).files) as pairs:
+        commit(interrupted, pairs)
+    assert read_files(interrupted) == read_files(project)
+
+
+def test_write_failure_changes_nothing(project: Path, update: Update, monkeypatch: pytest.MonkeyPatch) -> None:
+    remaining = iter(range(5))
+
+    def fsync(_: int) -> None:
+        if next(remaining, None) is None:
+            raise OSError(28, "No space left on device")
+
+    monkeypatch.setattr(os, "fsync", fsync)
+    before = read_files(project)
+    code, _, err = update("--yes")
+    assert code == 1 and "No space left on device" in err and read_files(project) == before
+
+
+def test_edit_during_confirmation_is_not_overwritten(
+    project: Path, update: Update, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("talos_stacks.cli.update.confirm", lambda *_: append(project / TIME, "# ours\n"))
+    code, _, err = update()
+    assert code == 1 and f"{TIME} changed during the update" in err and (project / TIME).exists()
+
+
+def test_linked_venv_is_relinked_without_touching_its_target(project: Path, update: Update, tmp_path: Path) -> None:
+    shared = write_files(tmp_path / "shared", {"pyvenv.cfg": b""})
+    (project / ".venv").symlink_to(shared)
+    assert update("--yes")[0] == 0
+    assert (project / ".venv").resolve() == Path(sys.prefix).resolve() and (shared / "pyvenv.cfg").exists()
+
+
+@pytest.mark.parametrize("pip_fails", [False, True])
+def test_own_venv_is_replaced_only_by_a_working_one(
+    pip_fails: bool, project: Path, update: Update, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def run(command: list[object], **_: object) -> subprocess.CompletedProcess[str]:
+        if "pip" in command:
+            Path(command[0]).parents[1].joinpath("installed").write_bytes(Path(command[-1]).read_bytes())
+        return subprocess.CompletedProcess(command, int(pip_fails and "pip" in command))
+
+    monkeypatch.setattr("talos_stacks.cli.update.environment.subprocess.run", run)
+    monkeypatch.setattr("shutil.which", lambda *_, **__: None)  # so that the checks run no talosctl
+    before = read_files(write_files(project, {".venv/pyvenv.cfg": b"old"}))
+    code, _, err = update("--yes")
+    if pip_fails:
+        assert code == 1 and "pip install failed; nothing was updated" in err
+        assert read_files(project) == {**before, ".venvs/.gitignore": b"*\n"}
+    else:
+        assert code == 0 and (project / ".venvs/previous/pyvenv.cfg").read_bytes() == b"old"
+        assert (project / ".venv/installed").read_bytes() == (project / "requirements.txt").read_bytes()
+
+
+def test_diff_hides_credentials(project: Path, update: Update) -> None:
+    text = "talos-stacks @ https://me:hunter2@example.net/old.whl\n--index-url https://example.net/hunter2/simple\n"
+    (project / "requirements.txt").write_text(text)
+    _, out, _ = update("--dry-run")
+    assert "-talos-stacks @ https://***@example.net/old.whl" in out and "hunter2" not in out
+
+
+def test_requirements_merge_keeps_user_lines_and_replaces_pins() -> None:
+    old = "talos-stacks==0.0.1\npulumi==3.260.0\nh2==0.1\nJinja2==3.1.99\n# ours\npulumi-kubernetes==4.0.0\n"
+    text, notes = merge_requirements(old, ProjectLock(pins=["h2==0.1"]))
+    pins = [pin for pin in release_pins() if not pin.startswith("jinja2==")]
+    assert text.splitlines() == [*release_lines(), *pins, "Jinja2==3.1.99", "# ours", "pulumi-kubernetes==4.0.0"]
+    assert [note.split()[4:7] for note in notes] == [["pulumi", "is", "replaced,"], ["jinja2", "is", "kept;"]]
+    assert merge_requirements(text, ProjectLock())[0] == text
+
+
+@pytest.mark.parametrize(("locked_version", "is_kept"), [("0.1.0", True), ("0.0.9", False)])
+def test_published_url_of_the_same_release_wins_over_a_local_path(locked_version: str, is_kept: bool) -> None:
+    assert LOCAL_NOTE in release_lines()
+    line = "talos-stacks @ https://example.net/talos_stacks-0.1.0-py3-none-any.whl"
+    assert (line in merge_requirements(line, ProjectLock(locked_version))[0]) is is_kept

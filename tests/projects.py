@@ -1,0 +1,42 @@
+"""Projects as earlier releases created them, from the archives in tests/compatibility/releases."""
+
+import re
+from pathlib import Path
+from zipfile import ZipFile
+
+from tests.compatibility.releases import FORMAT_2
+
+_ARCHIVES = Path(__file__).parent / "compatibility/releases"
+
+
+def _archive(name: str, folder: str = "") -> dict[str, bytes]:
+    with ZipFile(_ARCHIVES / f"{name}.zip") as archive:
+        files = (name for name in archive.namelist() if name.startswith(folder) and not name.endswith("/"))
+        return {name.removeprefix(folder): archive.read(name) for name in files}
+
+
+def released_files(release: str) -> dict[str, bytes]:
+    """Return the Pulumi.yaml, stack files and patches in a release's checkout."""
+    return _archive(release, "project/")
+
+
+def write_files(folder: Path, files: dict[str, bytes]) -> Path:
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content)
+    return folder
+
+
+def read_files(folder: Path) -> dict[str, bytes]:
+    return {path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def copied_checkout(folder: Path, release: str, stack: str = "homelab") -> Path:
+    """Write one stack and the built-in patches of a checkout, which was the only kind of project before `new`."""
+    wanted = re.compile(rf"Pulumi(\.{stack})?\.yaml|patches/(?!node/|.*-takeover-).*")
+    return write_files(folder, {name: text for name, text in released_files(release).items() if wanted.fullmatch(name)})
+
+
+def old_project(folder: Path) -> Path:
+    """Write what `talos-stacks new` wrote when it copied the patches, but with only one page of the docs."""
+    return write_files(copied_checkout(folder, FORMAT_2), _archive(f"{FORMAT_2}-new"))
