@@ -1,6 +1,5 @@
 """Import a running cluster: generate a stack file, patches and secrets that reproduce its machine configs."""
 
-import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -12,6 +11,7 @@ from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.diff import alike
 from talos_stacks.machineconfig.generation import arguments
 from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.migration.talos.derive_patches import Difference, difference, shared
 from talos_stacks.migration.talos.machine import Machine
@@ -58,7 +58,7 @@ def adopt(machines: Sequence[Machine], stack: str, patches: Path) -> Adopted:
     secrets, files = Secrets(), dict[str, str]()
     with TemporaryDirectory(prefix="talos-stacks-") as folder:
         root = Path(folder, "patches")
-        shutil.copytree(patches, root)
+        Sources(patches).copy_to(root)
         for groups in _groups(machines):
             remaining = _differences(_render_plan(cluster, root), machines, bundle, secrets)
             for level, members in groups.items():
