@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 PROJECT = "talos-stacks"
-"""The project name in Pulumi.yaml, which is also the namespace of the stack config."""
+"""The namespace of the stack config, and the name of a standard project in Pulumi.yaml."""
 LOCK_FILE = "talos-stacks.json"
 """The file in which ``talos-stacks new`` and ``talos-stacks update`` record what they wrote."""
 PACKAGE = Path(__file__).resolve().parent
@@ -24,8 +24,10 @@ def is_project(folder: Path) -> bool:
         text = project_file.read_text(encoding="utf-8-sig", errors="replace")
     except OSError:
         return False
+    # A program that uses the library has any name, but it declares the provider plugin.
+    is_ours = re.search(rf"^name: *[\"']?{PROJECT}(?![\w.-])|\btalos-lifecycle\b", text, re.M)
     # With `main`, the file only points to a project elsewhere, as the lab's copy does.
-    return bool(re.search(rf"^name: *[\"']?{PROJECT}(?![\w.-])", text, re.M)) and not re.search("^main:", text, re.M)
+    return bool(is_ours) and not re.search("^main:", text, re.M)
 
 
 def find_project() -> Path:

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 from talos_stacks.cli import backend, projectfile, state
 from talos_stacks.machinery import client_certificate, generate_secrets
+from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.stack import project_name
 from tests.cli.test_state import exported, secret
 
@@ -38,6 +39,13 @@ def test_destroy_keeps_protection_of_user_resources(monkeypatch):
     kept = [resource(types, protect=True) for types in ("example:index:Database", f"{foundation}:object/bucket:Bucket")]
     monkeypatch.setattr(backend, "resources", lambda _: [*ours, *kept])
     assert state.protected(STACK) == [entry["urn"] for entry in ours]
+
+
+def test_declaring_the_plugin_marks_a_project(tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text("name: infra\nruntime: python\n")
+    assert not is_project(tmp_path)
+    (tmp_path / "Pulumi.yaml").write_text("name: infra\nplugins: {providers: [{name: talos-lifecycle, path: bin}]}\n")
+    assert is_project(tmp_path)
 
 
 def test_project_may_have_any_name(tmp_path):
