@@ -48,7 +48,7 @@ test-exhaustive: setup tools kubernetes wheels ## run the tests that are too slo
 	@$(PYTEST) -m exhaustive $(TESTS)
 
 .PHONY: test-real
-test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/real-machines.md
+test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/how-to/test-on-real-machines.md
 	@$(BIN)/python -m tests.real
 
 .PHONY: chaos

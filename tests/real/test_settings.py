@@ -48,7 +48,7 @@ def test_every_missing_variable_is_reported_once():
         ("REAL_WORKER", "203.0.113.11", "203.0.113.11"),
         ("REAL_WORKER", "198.51.100.21", "198.51.100.21"),
         ("REAL_VIP", "203.0.113.1", "is also the gateway"),
-        ("REAL_INSTALL_DISK", "/dev/sda", "another disk can have after a reboot"),
+        ("REAL_INSTALL_DISK", "/dev/sda", "a different disk after a reboot"),
         ("REAL_INSTALL_DISK", "[{serial: a}, {serial: b}]", "a YAML list of four"),
         ("REAL_INSTALL_DISK", "{serial", "cannot use"),
         ("REAL_TALOS", "1.13", "1.13"),
@@ -132,5 +132,5 @@ def test_overlapping_outages_fail_and_consecutive_ones_pass():
 
 
 def test_manual_lists_every_variable_and_step():
-    manual = (CHECKOUT / "docs/real-machines.md").read_text()
+    manual = (CHECKOUT / "docs/how-to/test-on-real-machines.md").read_text()
     assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS) if f"`{name}`" not in manual] == []

@@ -98,7 +98,9 @@ def _read_description() -> Mapping[str, Any]:
     except (OSError, yaml.YAMLError):
         description = None
     if not isinstance(description, dict):
-        raise ProviderError(f"{DESCRIPTION} is {path!r}, which is not a readable site description; see docs/lab.md")
+        raise ProviderError(
+            f"{DESCRIPTION} is {path!r}, which is not a readable site description; see docs/reference/lab.md"
+        )
     return description
 
 
