@@ -54,7 +54,7 @@ def needs_namespace(addresses: Sequence[IPv4Address | IPv6Address]) -> list[IPv4
     return [address for address in addresses if address not in LOOPBACK]
 
 
-def seal(files: Mapping[Path, Path]) -> None:
+def isolate(files: Mapping[Path, Path]) -> None:
     """Move this single-threaded process into new isolated namespaces, and bind-mount ``files`` (target: source).
 
     Raises NamespaceError if the kernel denies it.
@@ -169,7 +169,7 @@ def main(arguments: list[str]) -> int:
     """Run a command in a lab's namespaces. Without arguments, only test whether a namespace can be created."""
     try:
         if not arguments:
-            seal({})
+            isolate({})
             return 0
         pid, _, outside = arguments[0].partition(":")
         enter(int(pid), outside)

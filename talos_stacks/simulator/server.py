@@ -25,7 +25,7 @@ _MAX_REQUEST_SIZE = 1 << 20
 """The size limit of a request, in bytes."""
 
 
-class World:
+class Simulator:
     """All simulated machines of one lab, with their journal, faults and registry."""
 
     def __init__(self, run: Run, etcd: Path, etcdutl: Path, kubernetes: Path | None, speed: float) -> None:
@@ -191,7 +191,7 @@ class World:
         return target
 
 
-async def listen(simulator: World, path: Path) -> asyncio.Server:
+async def listen(simulator: Simulator, path: Path) -> asyncio.Server:
     """Serve control requests on a Unix socket that only its owner can access."""
     handlers: dict[str, Callable[..., Awaitable[Any]]] = {
         "machines": simulator.machines,

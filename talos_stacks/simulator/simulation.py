@@ -25,7 +25,7 @@ from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY, StackErr
 
 if TYPE_CHECKING:
     from talos_stacks.simulator.registry import Registry
-    from talos_stacks.simulator.server import World
+    from talos_stacks.simulator.server import Simulator
 
 
 def _hosts_file(stack: StackFile) -> str:
@@ -43,7 +43,7 @@ def _isolate(run: Run, stack: StackFile) -> None:
     resolver = run.folder / "resolv.conf"
     resolver.write_text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")
     targets = {"/etc/hosts": run.hosts, "/etc/nsswitch.conf": nsswitch, "/etc/resolv.conf": resolver}
-    namespace.seal({Path(target): source for target, source in targets.items()})
+    namespace.isolate({Path(target): source for target, source in targets.items()})
 
 
 def _issue_certificate(run: Run, stack: StackFile) -> Path:
@@ -69,7 +69,7 @@ def _start_factory(stack: StackFile, record: Any, registry: "Registry", certific
     return stack.factory
 
 
-async def _start_kubeadm_cluster(simulator: "World", stack: StackFile, settings: dict[str, Any]) -> None:
+async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, settings: dict[str, Any]) -> None:
     """Start the kubeadm cluster that the stack migrates from. It must exist before the Talos machines."""
     from talos_stacks.simulator.kubeadm.cluster import Cluster
     from talos_stacks.simulator.kubeadm.reading import description
@@ -92,10 +92,10 @@ async def _run_simulator(run: Run, stack: StackFile, settings: dict[str, Any]) -
     from talos_stacks.simulator import scaleway
     from talos_stacks.simulator.loadbalancer import balance
     from talos_stacks.simulator.objectstorage import serve
-    from talos_stacks.simulator.server import World, listen
+    from talos_stacks.simulator.server import Simulator, listen
 
     kubernetes = Path(settings["kubernetes"]) if settings["kubernetes"] else None
-    simulator = World(run, Path(settings["etcd"]), Path(settings["etcdutl"]), kubernetes, float(settings["speed"]))
+    simulator = Simulator(run, Path(settings["etcd"]), Path(settings["etcdutl"]), kubernetes, float(settings["speed"]))
     loop, storage = asyncio.get_running_loop(), None
 
     def record(event: str, **fields: Any) -> None:

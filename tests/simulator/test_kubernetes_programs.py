@@ -38,7 +38,9 @@ def install(folder, release, names=PROGRAMS):
     return folder
 
 
-@pytest.mark.parametrize(("requested", "runs"), [(V35, V35), (V33, V33), (Contract(1, 36), V35), (Contract(1, 30), V33)])
+@pytest.mark.parametrize(
+    ("requested", "runs"), [(V35, V35), (V33, V33), (Contract(1, 36), V35), (Contract(1, 30), V33)]
+)
 def test_nearest_minor_version_runs(requested, runs):
     assert nearest(requested) == runs
     assert version(runs).startswith(f"{runs}.")

@@ -20,7 +20,7 @@ from tests.waiting import eventually
 
 needs_namespaces = pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
 LOOPBACK = STACK.replace("192.168.7.", "127.0.77.")
-UNKNOWN_STACK = "there is no stack nope in {}; there are: other, trial\n"
+UNKNOWN_STACK = "no stack nope in {}; available stacks: other, trial\n"
 
 
 def processes_of(home: Path) -> list[str]:

@@ -16,7 +16,7 @@ SEALED = """
 import sys
 from pathlib import Path
 from talos_stacks.simulator import namespace
-namespace.seal({Path("/etc/hosts"): Path(sys.argv[1])})
+namespace.isolate({Path("/etc/hosts"): Path(sys.argv[1])})
 print("sealed", flush=True)
 sys.stdin.read()
 """

@@ -20,7 +20,7 @@ OLD_SIMULATOR = """
 import sys
 if "isolated" in sys.argv:
     from talos_stacks.simulator import namespace
-    namespace.seal({})
+    namespace.isolate({})
 print("ready", flush=True)
 sys.stdin.read()
 """

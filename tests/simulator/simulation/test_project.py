@@ -152,9 +152,9 @@ def test_only_bare_metal_machines_exist_before_an_update(checkout: Path) -> None
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("a: [", "Pulumi.trial.yaml:1: is not YAML"),
-        ("- a", "holds no configuration"),
-        (None, "there is no stack trial"),
+        ("a: [", "Pulumi.trial.yaml:1: is not valid YAML"),
+        ("- a", "has no configuration"),
+        (None, "no stack trial in "),
     ],
 )
 def test_missing_or_invalid_stack_file_is_rejected(checkout: Path, text: str | None, message: str) -> None:
