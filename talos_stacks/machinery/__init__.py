@@ -1,4 +1,12 @@
-"""What Talos's machinery does: generate, patch, read and validate configurations, make a cluster's secrets."""
+"""Python port of Talos's pkg/machinery: generate, patch, parse and validate machine configs, and generate secrets.
+
+- ``generate`` builds the base documents for a version contract and applies ``patches`` to them.
+- ``configuration`` parses a config the way a given Talos release does, and ``validate`` runs the ``checks`` on it.
+- ``structure`` holds each release's config schema. ``yaml`` and ``cel`` reproduce the Go libraries that Talos uses.
+- ``pki``, ``secrets`` and ``importing`` create, serialize and import cluster secrets.
+
+tests/oracle compares the results with the Go library. The error messages are our own.
+"""
 
 from talos_stacks.machinery.clients import kubeconfig, kubeconfig_of, talosconfig
 from talos_stacks.machinery.configuration import Configuration, parse_configuration

@@ -1,4 +1,4 @@
-"""Arguments that Talos sets itself: with another value, the component that gets it does not start."""
+"""Command-line arguments that Talos manages. A component does not start if extraArgs overrides one of them."""
 
 from talos_stacks.machinery.structure import Release
 
@@ -29,14 +29,14 @@ OWN = {
         ("bootstrap-kubeconfig", "cert-dir", "config", "container-runtime", "container-runtime-endpoint", "kubeconfig")
     ),
 }
-"""Of each component, those of Talos 1.10 to 1.14 (its MergeDenied and deny lists)."""
-_NEWER: Release = (1, 14, 0)
-_SINCE_THEN = {
+"""The managed arguments of each component in Talos 1.10 to 1.14, from Talos's MergeDenied and deny lists."""
+_TALOS_1_14: Release = (1, 14, 0)
+_ADDED_IN_1_14 = {
     "apiServer": {"tls-min-version"},
     "etcd": {"feature-gates", "listen-client-http-urls", "tls-min-version", "watch-progress-notify-interval"},
 }
 
 
 def own_arguments(component: str, release: Release) -> frozenset[str]:
-    """Return those of a component in one release."""
-    return OWN[component] - (_SINCE_THEN.get(component, set()) if release < _NEWER else set())
+    """Return the arguments that a Talos release manages for a component."""
+    return OWN[component] - (_ADDED_IN_1_14.get(component, set()) if release < _TALOS_1_14 else set())

@@ -1,4 +1,4 @@
-"""What a certificate authority must be before a cluster is trusted to it."""
+"""Validate a CA before it is imported into a cluster."""
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
@@ -10,49 +10,56 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.secrets import KeyPair
 
-_BOTH_SIDES = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH}
-SOON = timedelta(days=365)
-"""A CA that ends sooner is warned of: to rotate one takes planning."""
+_SERVER_AND_CLIENT = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH}
+_EXPIRY_WARNING_PERIOD = timedelta(days=365)
+"""A CA that expires within this period gets a warning, because a rotation needs planning."""
 
 
 def authority_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[tuple[str, str]]:
-    """Yield what is wrong with a CA as pairs of problem and cure; it is as Talos reads it, and may have no key."""
+    """Yield a message and a hint for each problem of a CA. The pair is in Talos's PEM format; its key may be empty."""
     moment = now or datetime.now(UTC)
     certificate = x509.load_pem_x509_certificate(pair.crt.encode())
-    named = f"of {certificate.subject.rfc4514_string() or 'no name'}"
+    subject = f"({_subject(certificate)})"
     if pair.key and read_key(pair.key).public_key() != certificate.public_key():
-        yield f"{named} belongs to another key than the one beside it", "take certificate and key of one CA"
+        yield f"{subject} does not match its private key", "use the certificate and key of the same CA"
     if not _is_ca(certificate):
-        yield f"{named} is not that of a CA", "take the CA's own certificate, not one that it signed"
-    elif not _signs_for_both_sides(certificate):
-        message = "may not sign for both servers and clients, and Talos needs it for both"
-        yield f"{named} {message}", "rotate the CA where it is in use, to one without that restriction"
-    elif not _signed(certificate, certificate):
-        yield f"{named} was signed by another CA; Talos takes no intermediate", "take the root CA with its own key"
+        yield f"{subject} is not a CA certificate", "use the CA's own certificate, not one that the CA issued"
+    elif not _allows_server_and_client_auth(certificate):
+        message = "does not allow both server and client authentication, which Talos requires"
+        yield f"{subject} {message}", "rotate the CA on the source cluster to one without this restriction"
+    elif not _has_issued(certificate, certificate):
+        yield f"{subject} is an intermediate CA, which Talos does not support", "use the root CA and its key"
     if certificate.not_valid_after_utc <= moment:
-        yield f"{named} ended on {certificate.not_valid_after_utc:%Y-%m-%d}", "rotate the CA where it is in use first"
+        yield (
+            f"{subject} expired on {certificate.not_valid_after_utc:%Y-%m-%d}",
+            "rotate the CA on the source cluster first",
+        )
     elif certificate.not_valid_before_utc > moment:
-        begin = f"{certificate.not_valid_before_utc:%Y-%m-%d}"
-        yield f"{named} is not valid before {begin}", "wait until then, or look at this machine's clock"
+        start = f"{certificate.not_valid_before_utc:%Y-%m-%d}"
+        yield f"{subject} is not valid before {start}", "wait until then, or check this computer's clock"
 
 
 def ends_soon(pair: KeyPair, now: datetime | None = None) -> datetime | None:
-    """Return when a CA ends where that is within a year, else None."""
+    """Return the expiry time of a CA that expires within a year, otherwise None."""
     moment = now or datetime.now(UTC)
     end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
-    return end if moment < end < moment + SOON else None
+    return end if moment < end < moment + _EXPIRY_WARNING_PERIOD else None
 
 
 def are_the_same(one: KeyPair, other: KeyPair) -> bool:
-    """Tell whether two CAs pass for each other: they have one name and one key, whenever each was renewed."""
-    first, second = (x509.load_pem_x509_certificate(each.crt.encode()) for each in (one, other))
-    return _signed(first, second) and _signed(second, first)
+    """Return whether two CAs have the same subject and key, even if one of them was renewed."""
+    first, second = (x509.load_pem_x509_certificate(pair.crt.encode()) for pair in (one, other))
+    return _has_issued(first, second) and _has_issued(second, first)
 
 
 def described(certificate: str) -> str:
-    """Return whose a CA is, and until when."""
-    found = x509.load_pem_x509_certificate(certificate.encode())
-    return f"{found.subject.rfc4514_string() or 'no name'}, until {found.not_valid_after_utc:%Y-%m-%d}"
+    """Return the subject and expiry date of a CA certificate, for display."""
+    parsed = x509.load_pem_x509_certificate(certificate.encode())
+    return f"{_subject(parsed)}, expires {parsed.not_valid_after_utc:%Y-%m-%d}"
+
+
+def _subject(certificate: x509.Certificate) -> str:
+    return certificate.subject.rfc4514_string() or "empty subject"
 
 
 def _is_ca(certificate: x509.Certificate) -> bool:
@@ -61,22 +68,22 @@ def _is_ca(certificate: x509.Certificate) -> bool:
     except (x509.ExtensionNotFound, ValueError):
         return False
     try:
-        signs = certificate.extensions.get_extension_for_class(x509.KeyUsage).value.key_cert_sign
+        can_sign = certificate.extensions.get_extension_for_class(x509.KeyUsage).value.key_cert_sign
     except x509.ExtensionNotFound:
-        signs = True
-    return basic.ca and signs
+        can_sign = True
+    return basic.ca and can_sign
 
 
-def _signs_for_both_sides(certificate: x509.Certificate) -> bool:
-    """Whether what it signs counts: the usages of a CA restrict those of its certificates."""
+def _allows_server_and_client_auth(certificate: x509.Certificate) -> bool:
+    """A CA's extended key usages also restrict the certificates that it issues."""
     try:
         usages = set(certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value)
     except x509.ExtensionNotFound:
         return True
-    return ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usages or usages >= _BOTH_SIDES
+    return ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in usages or usages >= _SERVER_AND_CLIENT
 
 
-def _signed(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
+def _has_issued(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
     except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):

@@ -1,6 +1,6 @@
-"""The base documents of a machine configuration, before any patch.
+"""Generate the base documents of a machine config, before patches.
 
-Up to contract 1.13 nearly all of it is in the v1alpha1 document, from 1.14 on in documents of their own.
+Up to contract 1.13, nearly all settings are in the v1alpha1 document. From 1.14, most have their own document.
 """
 
 from typing import Any
@@ -26,13 +26,16 @@ _DISK = "/dev/sda"
 def base_documents(
     machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle, contract: Contract
 ) -> list[Document]:
-    """Return the documents of a machine type; `kubernetes` is a version without `v`, or empty for no images."""
+    """Return the base documents for a machine type. ``kubernetes`` is a version without "v", or "" to omit images."""
     controlplane = machine_type == "controlplane"
     if contract.after(13):
         machine = {**_identity(machine_type, bundle), "features": {"diskQuotaSupport": True}}
-        cluster = {"token": bundle.bootstrap_token, **({"etcd": {"ca": _pair(bundle.etcd)}} if controlplane else {})}
+        cluster = {
+            "token": bundle.bootstrap_token,
+            **({"etcd": {"ca": _encode_pair(bundle.etcd)}} if controlplane else {}),
+        }
         return [
-            _main(machine, cluster),
+            _v1alpha1_document(machine, cluster),
             *of_machine(INSTALLER, _DISK, bundle),
             *of_node(machine_type, cluster_name, endpoint, kubernetes, bundle),
             *(of_control_plane(endpoint, kubernetes, bundle) if controlplane else ()),
@@ -42,16 +45,19 @@ def base_documents(
     if controlplane:
         machine["nodeLabels"] = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
         cluster |= _control_plane(endpoint, kubernetes, bundle, contract)
-    return [_main(machine, cluster), *([document("HostnameConfig", auto="stable")] if contract.after(11) else ())]
+    return [
+        _v1alpha1_document(machine, cluster),
+        *([document("HostnameConfig", auto="stable")] if contract.after(11) else ()),
+    ]
 
 
-def _main(machine: dict[str, Any], cluster: dict[str, Any]) -> Document:
+def _v1alpha1_document(machine: dict[str, Any], cluster: dict[str, Any]) -> Document:
     values = {"version": V1ALPHA1_KIND, "debug": False, "persist": True, "machine": machine, "cluster": cluster}
     return Document(V1ALPHA1_KIND, V1ALPHA1, values)
 
 
 def _identity(machine_type: str, bundle: Bundle) -> dict[str, Any]:
-    ca = _pair(bundle.os, with_key=machine_type == "controlplane")
+    ca = _encode_pair(bundle.os, with_key=machine_type == "controlplane")
     return {"type": machine_type, "token": bundle.trustd_token, "ca": ca}
 
 
@@ -87,7 +93,7 @@ def _cluster(cluster_name: str, endpoint: str, bundle: Bundle) -> dict[str, Any]
         "clusterName": cluster_name,
         "network": {"dnsDomain": "cluster.local", "podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]},
         "token": bundle.bootstrap_token,
-        "ca": _pair(bundle.k8s, with_key=False),
+        "ca": _encode_pair(bundle.k8s, with_key=False),
         "discovery": {"enabled": True, "registries": {"kubernetes": {"disabled": True}}},
     }
 
@@ -103,17 +109,17 @@ def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Con
     secretbox = bundle.secretbox_encryption_secret
     return {
         **({"secretboxEncryptionSecret": secretbox} if secretbox else {}),
-        "ca": _pair(bundle.k8s),
-        "aggregatorCA": _pair(bundle.k8s_aggregator),
+        "ca": _encode_pair(bundle.k8s),
+        "aggregatorCA": _encode_pair(bundle.k8s_aggregator),
         "serviceAccount": {"key": encoded(bundle.k8s_service_account.key)},
         "apiServer": api_server,
         "controllerManager": image("registry.k8s.io/kube-controller-manager", kubernetes),
         "proxy": image("registry.k8s.io/kube-proxy", kubernetes),
         "scheduler": image("registry.k8s.io/kube-scheduler", kubernetes),
-        "etcd": {"ca": _pair(bundle.etcd)},
+        "etcd": {"ca": _encode_pair(bundle.etcd)},
     }
 
 
-def _pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
+def _encode_pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
     crt = {"crt": encoded(pair.crt)}
     return crt | {"key": encoded(pair.key)} if with_key else crt

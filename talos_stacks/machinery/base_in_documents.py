@@ -1,4 +1,4 @@
-"""The base documents of a machine configuration from contract 1.14 on, where each subject has a document of its own."""
+"""Generate the base documents for contract 1.14 and later, where each feature has its own document."""
 
 from typing import Any
 
@@ -22,14 +22,14 @@ POD_SECURITY = {
 }
 AUDIT_POLICY = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "Metadata"}]}
 
-_ROLE = "node-role.kubernetes.io/control-plane"
+_CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 ANONYMOUS = {"enabled": True, "conditions": [{"path": path} for path in ("/livez", "/readyz", "/healthz")]}
-"""Whom Talos lets in without a name: those who ask for the API server's health."""
+"""Anonymous authentication as Talos configures it: allowed only for the API server's health endpoints."""
 _COMPONENTS = ("apiserver", "controller-manager", "scheduler", "proxy")
 
 
 def of_machine(installer: str, disk: str, bundle: Bundle) -> list[Document]:
-    """Return what has nothing to do with Kubernetes."""
+    """Return the documents that are unrelated to Kubernetes."""
     selector = {"match": f'disk.dev_path == "{disk}"'}
     return [
         document("DiscoveryServiceConfig", name="default", endpoint="https://discovery.talos.dev/"),
@@ -48,13 +48,13 @@ def of_machine(installer: str, disk: str, bundle: Bundle) -> list[Document]:
 
 
 def of_node(machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
-    """Return what a kubelet needs; the arguments are those of `base_documents`."""
+    """Return the Kubernetes documents that every node has. The arguments are those of ``base_documents``."""
     node: dict[str, Any] = {}
     authority: dict[str, Any] = {"acceptedCAs": [bundle.k8s.crt]}
     if machine_type == "controlplane":
-        labels = {_ROLE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
-        node = {"labels": labels, "taints": {_ROLE: "NoSchedule"}}
-        authority = {"issuingCA": _pair(bundle.k8s)}
+        labels = {_CONTROL_PLANE_ROLE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
+        node = {"labels": labels, "taints": {_CONTROL_PLANE_ROLE: "NoSchedule"}}
+        authority = {"issuingCA": _pem_pair(bundle.k8s)}
     subnets = {"podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]}
     kubelet = image("ghcr.io/siderolabs/kubelet", kubernetes)
     return [
@@ -68,11 +68,11 @@ def of_node(machine_type: str, cluster_name: str, endpoint: str, kubernetes: str
 
 
 def of_control_plane(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
-    """Return what the API server and those beside it need."""
+    """Return the documents for the control plane components."""
     issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": go_url(endpoint).text}
     images = {name: image(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
     return [
-        document("KubeAggregatorCAConfig", issuingCA=_pair(bundle.k8s_aggregator)),
+        document("KubeAggregatorCAConfig", issuingCA=_pem_pair(bundle.k8s_aggregator)),
         document("KubeAdmissionControlConfig", name="PodSecurity", configuration=POD_SECURITY),
         document("KubeAuditPolicyConfig", configuration=AUDIT_POLICY),
         document("KubeAuthenticationConfig", configuration={"anonymous": ANONYMOUS, "jwt": []}),
@@ -90,9 +90,9 @@ def of_control_plane(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Doc
 
 
 def image(name: str, kubernetes: str) -> dict[str, str]:
-    """Return the image of a part of Kubernetes, or nothing without a version."""
+    """Return the image field of a Kubernetes component, or an empty dict if there is no version."""
     return {"image": f"{name}:v{kubernetes}"} if kubernetes else {}
 
 
-def _pair(pair: KeyPair) -> dict[str, str]:
+def _pem_pair(pair: KeyPair) -> dict[str, str]:
     return {"cert": pair.crt, "key": pair.key}

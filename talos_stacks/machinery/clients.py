@@ -1,4 +1,4 @@
-"""The files that clients are given: talosconfig and kubeconfig."""
+"""Generate the client config files: talosconfig and kubeconfig."""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -11,7 +11,7 @@ from talos_stacks.machinery.yaml.emit import dump
 def talosconfig(
     cluster_name: str, ca_crt: str, client: KeyPair, endpoints: Sequence[str] = (), nodes: Sequence[str] = ()
 ) -> str:
-    """Return a talosconfig with one context named after the cluster; certificates and key are given as PEM."""
+    """Return a talosconfig with one context, named after the cluster. Certificates and keys are in PEM format."""
     context = {
         "endpoints": list(endpoints),
         **({"nodes": list(nodes)} if nodes else {}),
@@ -23,13 +23,13 @@ def talosconfig(
 
 
 def kubeconfig(cluster_name: str, endpoint: str, bundle: Bundle, lifetime: timedelta = timedelta(hours=8760)) -> str:
-    """Return a kubeconfig for the cluster's administrator, with a client certificate made now."""
+    """Return an admin kubeconfig with a newly issued client certificate."""
     client = client_certificate(bundle.k8s, "system:masters", "admin", lifetime)
     return kubeconfig_of(cluster_name, endpoint, bundle.k8s.crt, client)
 
 
 def kubeconfig_of(cluster_name: str, endpoint: str, ca_crt: str, client: KeyPair) -> str:
-    """Return a kubeconfig of a server's URL, its CA and a client certificate."""
+    """Return a kubeconfig for an API server URL, its CA and an existing client certificate."""
     user = f"admin@{cluster_name}"
     cluster = {"server": endpoint, "certificate-authority-data": encoded(ca_crt)}
     credentials = {"client-certificate-data": encoded(client.crt), "client-key-data": encoded(client.key)}

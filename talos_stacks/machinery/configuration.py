@@ -1,4 +1,4 @@
-"""A machine configuration as a machine gets it: read strictly, with access to what a machine needs of it."""
+"""Parse a machine config as strictly as Talos does, and give access to its settings."""
 
 import base64
 from collections.abc import Mapping
@@ -21,23 +21,23 @@ _EMPTY: Mapping[str, Any] = MappingProxyType({})
 
 @dataclass(frozen=True)
 class Configuration:
-    """The documents of one machine. Values are plain; what is unset is absent."""
+    """The documents of one machine config. Values are dicts, lists and scalars, and unset fields are absent."""
 
     documents: tuple[Document, ...] = field(repr=False)
     release: Release
 
     @property
     def v1alpha1(self) -> Mapping[str, Any]:
-        """The values of the v1alpha1 document, empty without one."""
+        """The values of the v1alpha1 document, or an empty mapping if there is none."""
         return next((document.values for document in self.documents if document.kind == V1ALPHA1_KIND), _EMPTY)
 
     @cached_property
     def fields(self) -> Mapping[str, Any]:
-        """The same with what documents of Talos 1.14 say in the place of its fields."""
+        """The v1alpha1 values, with the settings of Talos 1.14 documents mapped back to their v1alpha1 fields."""
         return in_fields(self.v1alpha1, ((document.kind, document.values) for document in self.documents))
 
     def find(self, *path: str) -> Any:
-        """Return the value of a field, whichever document says it, or None: `find("cluster", "clusterName")`."""
+        """Return a v1alpha1 field from whichever document sets it, or None: ``find("cluster", "clusterName")``."""
         return get(self.fields, *path)
 
     def of_kind(self, kind: str) -> tuple[Document, ...]:
@@ -46,64 +46,64 @@ class Configuration:
 
     @property
     def complete(self) -> bool:
-        """Whether it is enough to boot with: it has a v1alpha1 document."""
+        """Whether the config has a v1alpha1 document, which a machine needs to boot."""
         return any(document.kind == V1ALPHA1_KIND for document in self.documents)
 
     @property
     def machine_type(self) -> str:
-        """`controlplane` or `worker`; `join` and nothing mean worker, `init` a control plane."""
+        """Either "controlplane" or "worker". "init" counts as a control plane; "join" or no type counts as a worker."""
         kind = self.find("machine", "type") or "worker"
         return {"init": "controlplane", "join": "worker"}.get(kind, str(kind))
 
     @property
     def cluster_name(self) -> str:
-        """The cluster's name."""
+        """The cluster name."""
         return str(self.find("cluster", "clusterName") or "")
 
     @property
     def endpoint(self) -> str:
-        """The cluster's endpoint, a URL."""
+        """The URL of the Kubernetes API endpoint."""
         return str(self.find("cluster", "controlPlane", "endpoint") or "")
 
     @property
     def hostname(self) -> str:
-        """The static host name, from the HostnameConfig document or from machine.network, or nothing."""
+        """The static hostname from HostnameConfig or machine.network, or an empty string."""
         for document in self.of_kind("HostnameConfig"):
             return str(document.values.get("hostname", ""))
         return str(self.find("machine", "network", "hostname") or "")
 
     @property
     def vips(self) -> tuple[str, ...]:
-        """The shared addresses of the control planes, from interfaces and from documents."""
+        """The control plane VIPs, from interfaces and from Layer2VIPConfig documents."""
         devices = self.find("machine", "network", "interfaces") or ()
         parts = (part for device in devices for part in (device, *device.get("vlans", ())))
-        old = (str(address) for part in parts if (address := (part.get("vip") or {}).get("ip")))
-        return (*old, *(document.name for document in self.of_kind("Layer2VIPConfig")))
+        legacy = (str(address) for part in parts if (address := (part.get("vip") or {}).get("ip")))
+        return (*legacy, *(document.name for document in self.of_kind("Layer2VIPConfig")))
 
     def key_pair(self, *path: str) -> KeyPair:
-        """Return a certificate and key as PEM text, empty where unset: `key_pair("machine", "ca")`."""
+        """Return a certificate and key in PEM format, empty if unset: ``key_pair("machine", "ca")``."""
         pair = self.find(*path) or {}
-        return KeyPair(_decoded(pair.get("crt", "")), _decoded(pair.get("key", "")))
+        return KeyPair(_decode_base64(pair.get("crt", "")), _decode_base64(pair.get("key", "")))
 
     @property
     def text(self) -> str:
-        """The configuration written again."""
+        """The config serialized as YAML."""
         return write_documents(list(self.documents), self.release)
 
 
-def _decoded(text: str) -> str:
+def _decode_base64(text: str) -> str:
     return base64.b64decode(text).decode("utf-8", "replace")
 
 
 def parse_configuration(text: str, talos_version: str = "", *, lenient: bool = False) -> Configuration:
-    """Return a configuration as a machine of a Talos version reads it (the newest known, when none is given).
+    """Parse a config as the given Talos version does. The default is the newest known version.
 
-    Raises ConfigError for text that is not YAML, unknown kinds and keys, wrong types, duplicate keys and documents,
-    and for nothing at all. A `lenient` reader leaves out unknown keys and wrong types.
+    Raises ConfigError for invalid YAML, unknown kinds and keys, wrong types, duplicate keys or documents, and empty
+    input. With ``lenient``, unknown keys and values of the wrong type are dropped instead.
     """
     release = release_of(talos_version) if talos_version else NEWEST
     documents = read_documents(compose(text), release, lenient=lenient)
     if not documents:
-        raise ConfigError("there is no configuration in the text")
+        raise ConfigError("the machine config is empty")
     check_together(documents)
     return Configuration(tuple(documents), release)

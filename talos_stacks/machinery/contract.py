@@ -1,4 +1,4 @@
-"""Version contracts and releases: what `talos_version` and a machine's release mean to generation and reading."""
+"""Parse Talos versions into version contracts and releases, which select the rules for generating and parsing."""
 
 import re
 
@@ -6,30 +6,30 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.structure.notation import Release
 from talos_stacks.versions import Contract
 
-# The newest release whose rules are known: what reads a configuration where nobody says what its machine runs.
+# The newest release whose rules are implemented. It is the default when a node's Talos version is not given.
 NEWEST: Release = (1, 14, 1)
 _OLDEST: Release = (1, 0, 0)
 
 
 def contract_of(version: str) -> Contract:
-    """Return the contract of a version such as `v1.13.9`, `1.13` or `v1.13`; raise ConfigError for anything else."""
+    """Return the contract of a version such as v1.13.9, 1.13 or v1.13. Raises ConfigError for an invalid version."""
     match = re.match(r"([0-9]+)\.([0-9]+)(?:$|\.)", version.removeprefix("v"))
     if match is None:
-        raise ConfigError(f'"{version}" is not a Talos version: write it as v1.13.9')
+        raise ConfigError(f'"{version}" is not a Talos version; use a format such as v1.13.9')
     return Contract(int(match[1]), int(match[2]))
 
 
 def release_of(version: str) -> Release:
-    """Return the release of a version; without a patch number the newest of its minor release is meant."""
+    """Return the release of a version. A version without a patch number means the newest patch release."""
     contract = contract_of(version)
     patch = re.match(r"[0-9]+\.[0-9]+\.([0-9]+)", version.removeprefix("v"))
     return contract.major, contract.minor, int(patch[1]) if patch else 999
 
 
 def maker_of(contract: Contract, runs: str) -> Release:
-    """Return the release of Talos's library whose rules make a configuration: which patches it reads, what it writes.
+    """Return the Talos library release whose rules apply when reading patches and writing the config.
 
-    It is what the machine runs, and nothing older than the contract or than 1.13: so it stays the same text when a
-    machine of 1.12 becomes one of 1.13.
+    This is the release that the node runs, but no older than the contract or than 1.13. The generated config therefore
+    does not change when a node is upgraded from 1.12 to 1.13.
     """
     return max(NEWEST if contract.after(13) else (1, 13, 9), release_of(runs) if runs else _OLDEST)

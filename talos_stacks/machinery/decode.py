@@ -1,7 +1,7 @@
-"""Reading YAML nodes into the values of a configuration, as strictly as Talos reads them.
+"""Decode YAML nodes into config values, as strictly as Talos does.
 
-The values are plain: dicts, lists and scalars, with what is unset or zero left out, except where an empty value means
-something else than none at all (see machinery.structure.notation).
+The values are dicts, lists and scalars. Unset and zero values are omitted, except in fields where an empty value
+differs from an absent one (see ``structure.notation``).
 """
 
 from collections.abc import Iterator
@@ -35,16 +35,21 @@ from talos_stacks.machinery.yaml.load import (
 )
 
 UNSET: Any = None
-# Maps of anything that Talos does not copy before it patches a configuration.
-SHARED = frozenset(("baseRuntimeSpecOverrides", "webhook"))
+# Free-form maps that Talos does not deep-copy before it patches a config.
+_NOT_COPIED = frozenset(("baseRuntimeSpecOverrides", "webhook"))
 
 
 @dataclass
 class Reading:
-    """One reading of a document: the release whose structure counts, and the problems found, of each kind.
+    """The state of decoding one document.
 
-    `aliased` is how many aliases the reader is in: Talos does not look for unknown keys there. `uncopyable` is whether
-    Talos cannot copy a value, so that it can read but not patch the document.
+    Attributes:
+        release: The Talos release whose schema applies.
+        aliased: How many aliases enclose the current node. Talos does not report unknown keys inside an alias.
+        uncopyable: Whether Talos cannot deep-copy some value. It can then read the document but not patch it.
+        twice: Duplicate keys.
+        wrong: Values of the wrong type.
+        unknown: Unknown keys.
     """
 
     release: Release
@@ -55,68 +60,68 @@ class Reading:
     unknown: list[Problem] = field(default_factory=list)
 
     def is_wrong(self, node: Node, path: Path, message: str) -> Any:
-        """Note a value that cannot be read; return UNSET, which stands in its place."""
+        """Record a value that cannot be decoded, and return UNSET as its replacement."""
         self.wrong.append(Problem(message, path, line(node)))
         return UNSET
 
     def finish(self) -> None:
-        """Raise what was found: keys that stand twice and values of the wrong type, or else unknown keys."""
+        """Raise ConfigError for duplicate keys and wrong types or, if there are none, for unknown keys."""
         if problems := [*self.twice, *self.wrong] or self.unknown:
             raise ConfigError(*problems)
 
 
 def decode(kind: Type, node: Node, path: Path, reading: Reading) -> Any:
-    """Return the value of a node without what cannot be read, or UNSET; problems go into `reading`."""
+    """Decode a node, dropping invalid parts, or return UNSET. Problems are recorded in ``reading``."""
     alias = alias_of(node)
     if alias and isinstance(kind, Scalar) and kind.kind.as_text and not takes_alias_as_text(reading.release):
-        return _wrong(node, path, f"written out: *{alias} cannot stand here", reading)
+        return _type_error(node, path, f"a literal value: the alias *{alias} is not allowed here", reading)
     if isinstance(node, ScalarNode) and is_null(node):
         return UNSET
     reading.aliased += bool(alias)
     try:
         return _decode(kind, node, path, reading)
-    except ConfigError as error:  # a value that does not fit its tag
-        return _as_said(error, path, reading)
+    except ConfigError as error:  # a value that does not match its tag
+        return _record_error(error, path, reading)
     finally:
         reading.aliased -= bool(alias)
 
 
 def _decode(kind: Type, node: Node, path: Path, reading: Reading) -> Any:
     if isinstance(kind, Struct):
-        return _struct(kind, node, path, reading)
+        return _decode_struct(kind, node, path, reading)
     if isinstance(kind, Scalar):
-        return _scalar(kind, node, path, reading)
+        return _decode_scalar(kind, node, path, reading)
     if isinstance(kind, ListOf):
-        return _list(kind, node, path, reading)
+        return _decode_list(kind, node, path, reading)
     if isinstance(kind, MapOf):
-        return _map(kind, node, path, reading)
-    return _anything(node, path, reading)
+        return _decode_map(kind, node, path, reading)
+    return _decode_any(node, path, reading)
 
 
-def _struct(kind: Struct, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_struct(kind: Struct, node: Node, path: Path, reading: Reading) -> Any:
     if not isinstance(node, MappingNode):
-        return _wrong(node, path, "a map", reading)
+        return _type_error(node, path, "a map", reading)
     fields = kind.at(reading.release)
     result: dict[str, Any] = {}
     for key, item in _entries(node, path, reading):
         name = text_of(key)
         field = fields.get(name)
         if key.value not in fields and not reading.aliased:
-            reading.unknown.append(_unknown(kind, key, key.value, path, reading))
+            reading.unknown.append(_unknown_key_problem(kind, key, key.value, path, reading))
         elif field is not None:
             value = decode(field.type, item, (*path, name), reading)
             if value is not UNSET and (field.optional or not _is_zero(field.type, value)):
                 result.setdefault(name, value)
-    return _trimmed(kind, result)
+    return _trim_manifest(kind, result)
 
 
 def _entries(node: MappingNode, path: Path, reading: Reading) -> Iterator[tuple[ScalarNode, Node]]:
-    """Return the entries of a map; inside an alias also what its `<<` bring in, after its own."""
+    """Yield the entries of a map. Inside an alias, also yield the entries merged with ``<<``, after the others."""
     reading.twice.extend(duplicate_keys(node, path))
     merged: list[Node] = []
     for key, item in node.value:
         if not isinstance(key, ScalarNode) or (alias_of(key) and not reading.aliased):
-            _wrong(key, path, "text as a key", reading)
+            _type_error(key, path, "a map with string keys", reading)
         elif is_merge(key) and reading.aliased:
             merged.append(item)
         elif not (is_null(key) and reading.aliased):
@@ -126,30 +131,30 @@ def _entries(node: MappingNode, path: Path, reading: Reading) -> Iterator[tuple[
             if isinstance(part, MappingNode):
                 yield from _entries(part, path, reading)
             else:
-                _wrong(part, (*path, "<<"), "a map", reading)
+                _type_error(part, (*path, "<<"), "a map", reading)
 
 
-def _trimmed(kind: Struct, result: dict[str, Any]) -> dict[str, Any]:
+def _trim_manifest(kind: Struct, result: dict[str, Any]) -> dict[str, Any]:
     if kind.name == "ClusterInlineManifest" and "contents" in result:
         result["contents"] = result["contents"].lstrip("\t\n\v\f\r")
     return result
 
 
-def _unknown(kind: Struct, key: Node, name: str, path: Path, reading: Reading) -> Problem:
+def _unknown_key_problem(kind: Struct, key: Node, name: str, path: Path, reading: Reading) -> Problem:
     other = [field for field in kind.fields if field.name == name]
-    place = (*path, name)
-    where = written(place)
+    key_path = (*path, name)
+    location = written(key_path)
     if other:
-        known = (
-            f"since Talos {_text(other[0].since)}"
+        support = (
+            f"requires Talos {_format_minor(other[0].since)} or later"
             if reading.release < other[0].since
-            else f"until {_text(other[0].until)}"
+            else f"is supported only up to Talos {_format_minor(other[0].until)}"
         )
-        return Problem(f"{where} is known {known} only", place, line(key))
-    return Problem(f"{where} is not a key that Talos knows", place, line(key))
+        return Problem(f"{location} {support}", key_path, line(key))
+    return Problem(f"{location} is an unknown key", key_path, line(key))
 
 
-def _text(release: Release) -> str:
+def _format_minor(release: Release) -> str:
     return f"{release[0]}.{release[1]}"
 
 
@@ -159,93 +164,95 @@ def _is_zero(kind: Type, value: Any) -> bool:
     return isinstance(kind, (Struct, Anything)) and not value
 
 
-def _scalar(kind: Scalar, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_scalar(kind: Scalar, node: Node, path: Path, reading: Reading) -> Any:
     if kind.name == "arg" and isinstance(node, SequenceNode):
-        return _arg_list(node, path, reading)
+        return _decode_arg_list(node, path, reading)
     if not isinstance(node, ScalarNode):
-        return _wrong(node, path, "one value", reading)
-    if wanted := wanted_by(reading.release, kind.name, node):
-        return _wrong(node, path, wanted, reading)
+        return _type_error(node, path, "a single value", reading)
+    if expected := wanted_by(reading.release, kind.name, node):
+        return _type_error(node, path, expected, reading)
     try:
         return kind.kind.read(node)
     except ValueError as error:
-        return _wrong(node, path, str(error), reading)
+        return _type_error(node, path, str(error), reading)
 
 
-def _as_said(error: ConfigError, path: Path, reading: Reading) -> Any:
+def _record_error(error: ConfigError, path: Path, reading: Reading) -> Any:
     reading.wrong.extend(
         replace(problem, path=path, message=f"{written(path)}: {problem.message}") for problem in error.problems
     )
     return UNSET
 
 
-def _arg_list(node: SequenceNode, path: Path, reading: Reading) -> Any:
+def _decode_arg_list(node: SequenceNode, path: Path, reading: Reading) -> Any:
     if reading.release < LISTS_IN_ARGS:
-        return _wrong(node, path, "text", reading)
-    return _list(ListOf(Scalar("string")), node, path, reading)
+        return _type_error(node, path, "a string", reading)
+    return _decode_list(ListOf(Scalar("string")), node, path, reading)
 
 
-def _list(kind: ListOf, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_list(kind: ListOf, node: Node, path: Path, reading: Reading) -> Any:
     if not isinstance(node, SequenceNode):
-        return _wrong(node, path, "a list", reading)
+        return _type_error(node, path, "a list", reading)
     result = []
     for index, item in enumerate(node.value):
-        value = _item(kind, item, (*path, index), reading)
+        value = _decode_item(kind, item, (*path, index), reading)
         if value is not UNSET or kind.item_optional:
             result.append(value)
     return result
 
 
-def _item(kind: ListOf | MapOf, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_item(kind: ListOf | MapOf, node: Node, path: Path, reading: Reading) -> Any:
     if kind.item_optional and reading.release >= NO_NULL_ITEMS and isinstance(node, ScalarNode) and is_null(node):
         return reading.is_wrong(node, path, f"{written(path)} is empty")
     return decode(kind.item, node, path, reading)
 
 
-def _map(kind: MapOf, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_map(kind: MapOf, node: Node, path: Path, reading: Reading) -> Any:
     if not isinstance(node, MappingNode):
-        return _wrong(node, path, "a map", reading)
+        return _type_error(node, path, "a map", reading)
     result: dict[str, Any] = {}
     merged: dict[str, Any] = {}
     for key, item in _entries(node, path, reading):
         if is_merge(key):
-            merged = _merged(kind, key, item, path, reading)
-        elif is_null(key):  # Talos leaves it out, but looks for unknown keys
-            unread = Reading(reading.release)
-            decode(kind.item, item, (*path, key.value), unread)
-            reading.unknown.extend(unread.unknown)
+            merged = _decode_merge_key(kind, key, item, path, reading)
+        elif is_null(key):  # Talos drops the entry, but still checks it for unknown keys
+            dropped = Reading(reading.release)
+            decode(kind.item, item, (*path, key.value), dropped)
+            reading.unknown.extend(dropped.unknown)
         else:
             name = text_of(key)
-            value = _item(kind, item, (*path, name), reading)
+            value = _decode_item(kind, item, (*path, name), reading)
             if value is UNSET and not kind.item_optional:
                 value = kind.item.kind.zero if isinstance(kind.item, Scalar) else {}
             result.setdefault(name, value)
     return {**merged, **result} if merged else result
 
 
-def _merged(kind: MapOf, key: Node, item: Node, path: Path, reading: Reading) -> dict[str, Any]:
-    """What `<<` brings into a map: Talos follows an alias there before 1.14, and nothing else."""
+def _decode_merge_key(kind: MapOf, key: Node, item: Node, path: Path, reading: Reading) -> dict[str, Any]:
+    """Return the entries that ``<<`` merges into a map. Talos supports this only for an alias, and only before 1.14."""
     if not isinstance(item, MappingNode):
         reading.is_wrong(key, path, f"{written(path)}.<< must be an alias of a map")
         return {}
     if item.value and not alias_of(item):
-        reading.is_wrong(key, path, f"{written(path)}.<< must be an alias such as *name, not a map of its own")
+        reading.is_wrong(key, path, f"{written(path)}.<< must be an alias such as *name, not an inline map")
         return {}
     if reading.release >= NO_MERGE_KEYS:
-        reading.is_wrong(key, path, f"{written(path)}.<< is not followed: write its entries out")
+        reading.is_wrong(key, path, f"{written(path)}.<< is not supported; list the entries explicitly")
     return decode(kind, item, path, reading) or {}
 
 
-def _anything(node: Node, path: Path, reading: Reading) -> Any:
+def _decode_any(node: Node, path: Path, reading: Reading) -> Any:
     if not isinstance(node, MappingNode):
-        return _wrong(node, path, "a map", reading)
+        return _type_error(node, path, "a map", reading)
     if not reading.aliased and any(not isinstance(key, ScalarNode) or alias_of(key) for key, _ in node.value):
-        return _wrong(node, path, "a map whose keys are text", reading)
+        return _type_error(node, path, "a map with string keys", reading)
     value = map_of(node)
-    reading.uncopyable = reading.uncopyable or (path[-1] not in SHARED and is_uncopyable(value))
+    reading.uncopyable = reading.uncopyable or (path[-1] not in _NOT_COPIED and is_uncopyable(value))
     return value
 
 
-def _wrong(node: Node, path: Path, wanted: str, reading: Reading) -> Any:
-    found = ", not a list" if isinstance(node, SequenceNode) else ", not a map" if isinstance(node, MappingNode) else ""
-    return reading.is_wrong(node, path, f"{written(path)} must be {wanted}{found}")
+def _type_error(node: Node, path: Path, expected: str, reading: Reading) -> Any:
+    actual = (
+        ", not a list" if isinstance(node, SequenceNode) else ", not a map" if isinstance(node, MappingNode) else ""
+    )
+    return reading.is_wrong(node, path, f"{written(path)} must be {expected}{actual}")

@@ -1,6 +1,6 @@
-"""The documents of a machine configuration: reading a text into them, and writing them.
+"""Parse and serialize the documents of a machine config.
 
-One v1alpha1 document and any number of typed ones, told apart by kind and name.
+A config has one v1alpha1 document and any number of typed documents, which are identified by kind and name.
 """
 
 from dataclasses import dataclass, field, replace
@@ -21,10 +21,16 @@ _LEGACY_KEYS = frozenset(("machine", "cluster", "debug", "persist"))
 
 @dataclass
 class Document:
-    """One document: its kind (`v1alpha1` for the one with machine and cluster), its structure and its values.
+    """One document of a machine config.
 
-    `uncopyable` says that it holds what Talos cannot copy, so that no patch may follow. `leftover` is for what stays of
-    a deletion that finds no document: Talos writes an empty document, or ends with `refusal`, unless it is deleted too.
+    Attributes:
+        kind: The document kind, or "v1alpha1" for the document with ``machine`` and ``cluster``.
+        struct: The schema of that kind.
+        values: The decoded values.
+        uncopyable: Whether Talos cannot deep-copy some value, in which case no further patch can be applied.
+        leftover: Set on the placeholder that Talos keeps for a deletion that matched no document. Unless a later patch
+            deletes it too, Talos writes an empty document or fails.
+        refusal: The error with which writing such a placeholder fails.
     """
 
     kind: str
@@ -36,82 +42,82 @@ class Document:
 
     @property
     def name(self) -> str:
-        """The name of a document of a kind that has names, otherwise nothing."""
+        """The document's name, or an empty string if its kind is unnamed."""
         return str(self.values.get("name", "")) if is_named(self.kind) else ""
 
     @property
     def id(self) -> tuple[str, str]:
-        """What tells this document from others."""
+        """The kind and name, which are unique within a config."""
         return self.kind, self.name
 
     @property
     def title(self) -> str:
-        """The document's name in messages."""
+        """The kind and name as shown in messages."""
         return f"{self.kind}/{self.name}" if self.name else self.kind
 
     def copy(self) -> "Document":
-        """A document with values of its own."""
+        """Return a deep copy."""
         return replace(self, values=copied(self.values))
 
     def written(self, release: Release) -> dict[str, Any]:
-        """The document as it is written by a release; raises ConfigError for what Talos cannot write."""
+        """Return the values as a release serializes them. Raises ConfigError if Talos cannot write the document."""
         if self.refusal:
             raise ConfigError(self.refusal)
         return encode(self.struct, self.values, release)
 
 
 def document(kind: str, **values: Any) -> Document:
-    """Return a document of a kind."""
+    """Create a typed document."""
     return Document(kind, DOCUMENTS[kind], {"apiVersion": V1ALPHA1_KIND, "kind": kind, **values})
 
 
 def top_value(node: MappingNode, key: str) -> str:
-    """Return what stands behind a key at the top of a document, an alias as its name; nothing where it is no text."""
-    return alias_of(value) or _text(value) if (value := _at_top(node, key)) else ""
+    """Return the scalar under a top-level key, or an empty string. For an alias, return the anchor name."""
+    return alias_of(value) or _scalar_text(value) if (value := _top_level_node(node, key)) else ""
 
 
-def _at_top(node: MappingNode, key: str) -> Node | None:
+def _top_level_node(node: MappingNode, key: str) -> Node | None:
     return next((value for name, value in node.value if isinstance(name, ScalarNode) and name.value == key), None)
 
 
-def _text(value: Node | None) -> str:
+def _scalar_text(value: Node | None) -> str:
     return str(value.value) if isinstance(value, ScalarNode) else ""
 
 
 def is_left_out(node: Node) -> bool:
-    """Tell whether a document is nothing at all."""
+    """Return whether a YAML document is empty or null."""
     return isinstance(node, ScalarNode) and node.value in ("", "~", "null", "Null", "NULL")
 
 
 def read_documents(
     nodes: list[Node], release: Release, *, lenient: bool = False, repeated: bool = False
 ) -> list[Document]:
-    """Return the documents of a text's nodes; raise ConfigError for the first that Talos refuses.
+    """Decode YAML nodes into documents. Raises ConfigError for the first document that Talos would reject.
 
-    A `lenient` reader leaves out keys that Talos does not know and values of the wrong type. Documents that are merged
-    one after the other may be `repeated`.
+    ``lenient`` drops unknown keys and values of the wrong type. ``repeated`` allows duplicate documents, for patches
+    whose documents are merged one at a time.
     """
     documents: list[Document] = []
-    seen: set[tuple[str, str, str]] = set()
+    identities: set[tuple[str, str, str]] = set()
     for node in nodes:
         if is_left_out(node):
             continue
         if not isinstance(node, MappingNode):
             raise ConfigError(Problem("a document must be a map", line=line(node)))
         identity = (top_value(node, "apiVersion"), top_value(node, "kind") or V1ALPHA1_KIND, top_value(node, "name"))
-        if identity in seen and not repeated:
+        if identity in identities and not repeated:
             title = "/".join(filter(None, identity[1:]))
-            raise ConfigError(Problem(f"a second document {title} in one text", line=line(node)))
-        seen.add(identity)
-        documents.append(_read(node, release, lenient))
+            raise ConfigError(Problem(f"duplicate document {title}", line=line(node)))
+        identities.add(identity)
+        documents.append(_decode_document(node, release, lenient))
     return documents
 
 
-def _read(node: MappingNode, release: Release, lenient: bool) -> Document:
-    kind, version = _text(_at_top(node, "kind")), _text(_at_top(node, "apiVersion"))
+def _decode_document(node: MappingNode, release: Release, lenient: bool) -> Document:
+    kind, version = _scalar_text(_top_level_node(node, "kind")), _scalar_text(_top_level_node(node, "apiVersion"))
     if any(isinstance(key, ScalarNode) and key.value in _LEGACY_KEYS for key, _ in node.value):
         version = V1ALPHA1_KIND
-    struct = _struct(kind, version, node, release)
+    struct = _find_schema(kind, version, node, release)
     reading = Reading(release)
     values = decode(struct, node, (), reading)
     document = Document(kind or V1ALPHA1_KIND, struct, values, reading.uncopyable)
@@ -123,41 +129,39 @@ def _read(node: MappingNode, release: Release, lenient: bool) -> Document:
     return document
 
 
-def _struct(kind: str, version: str, node: MappingNode, release: Release) -> Struct:
-    where = f"the document at line {line(node)}"
+def _find_schema(kind: str, version: str, node: MappingNode, release: Release) -> Struct:
+    location = f"the document at line {line(node)}"
     if version == V1ALPHA1_KIND and not kind:
         return V1ALPHA1
     if not kind:
-        raise ConfigError(f"{where} has no kind")
+        raise ConfigError(f"{location} has no kind")
     if not version:
-        raise ConfigError(f"{where} has no apiVersion")
+        raise ConfigError(f"{location} has no apiVersion")
     struct = DOCUMENTS.get(kind)
     if struct is None or version != V1ALPHA1_KIND:
-        raise ConfigError(f"{where}: Talos knows no document of kind {kind} and apiVersion {version}")
+        raise ConfigError(f"{location}: unknown document kind {kind} with apiVersion {version}")
     if release < struct.since:
-        raise ConfigError(
-            f"{where}: documents of kind {kind} are known since Talos {struct.since[0]}.{struct.since[1]} only"
-        )
+        raise ConfigError(f"{location}: {kind} requires Talos {struct.since[0]}.{struct.since[1]} or later")
     return struct
 
 
 def check_together(documents: list[Document]) -> None:
-    """Raise ConfigError where documents stand twice or exclude each other."""
-    seen: set[tuple[str, str]] = set()
+    """Raise ConfigError for duplicate or conflicting documents."""
+    identities: set[tuple[str, str]] = set()
     for document in documents:
         if not document.kind:
             continue
         for name in _names(document):
-            if (document.kind, name) in seen:
-                raise ConfigError(f"{'/'.join(filter(None, (document.kind, name)))} stands twice")
+            if (document.kind, name) in identities:
+                raise ConfigError(f"{'/'.join(filter(None, (document.kind, name)))} is defined twice")
             for kind in CONFLICTS.get(document.kind, ()):
-                if (kind, name) in seen:
-                    raise ConfigError(f"{document.title} and {kind}/{name} exclude each other")
-            seen.add((document.kind, name))
+                if (kind, name) in identities:
+                    raise ConfigError(f"{document.title} and {kind}/{name} are mutually exclusive")
+            identities.add((document.kind, name))
 
 
 def _names(document: Document) -> tuple[str, ...]:
-    """Return what a document claims: its name, and the other end of a pair of links."""
+    """Return the names that a document uses: its own and, for a veth pair, the peer's."""
     peers = (document.values.get("peer", {}).get("name", ""),) if document.kind == "VethConfig" else ()
     return (document.name, *peers)
 
@@ -168,5 +172,5 @@ def in_order(documents: list[Document]) -> list[Document]:
 
 
 def write_documents(documents: list[Document], release: Release) -> str:
-    """Return the text of documents, the v1alpha1 one first."""
+    """Serialize documents as YAML, with the v1alpha1 document first."""
     return emit.dump([document.written(release) for document in in_order(documents)])

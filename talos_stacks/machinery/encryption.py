@@ -1,4 +1,4 @@
-"""Encryption at rest: with which keys API servers read Secrets, and with which one they write them."""
+"""Configure and inspect encryption at rest: the keys with which the API server reads and writes Secrets."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
@@ -13,15 +13,15 @@ from talos_stacks.versions import Contract
 
 ENCRYPTION = "KubeEtcdEncryptionConfig"
 IDENTITY = "identity"
-"""The provider that reads and writes what is not encrypted."""
+"""The provider that reads and writes unencrypted data."""
 _FIELDS = {"secretboxEncryptionSecret": f"secretbox {SECRETBOX_KEY}", "aescbcEncryptionSecret": "aescbc key1"}
 _SECRETS = frozenset(("secrets", "*.", "*.*"))
 
 
 def providers_of(bundle: Bundle) -> list[dict[str, Any]]:
-    """Return those with the keys of a cluster, by the names that Talos always gave them: etcd holds these too.
+    """Return the providers for a cluster's keys, under Talos's usual key names, which etcd stores with the data.
 
-    Talos's own generator writes a key for AES-CBC as one for secretbox, with which nothing old could be read.
+    Talos's own generator writes an AES-CBC key as a secretbox key, which would make existing data unreadable.
     """
     keys = {
         "secretbox": (SECRETBOX_KEY, bundle.secretbox_encryption_secret),
@@ -33,39 +33,40 @@ def providers_of(bundle: Bundle) -> list[dict[str, Any]]:
 
 
 def config_of(providers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return what the document says of Secrets; the first provider writes them."""
+    """Return the encryption config for Secrets. The first provider is used for writing."""
     return {"resources": [{"resources": ["secrets"], "providers": list(providers)}]}
 
 
-def encrypting(documents: list[Document], how: str, bundle: Bundle, release: Release) -> list[Document]:
-    """Return the base documents of a control plane with encryption at rest as a stack file wants it.
+def encrypting(documents: list[Document], mode: str, bundle: Bundle, release: Release) -> list[Document]:
+    """Apply an encryption-at-rest mode to the base documents of a control plane node.
 
-    `none` has no key, `reads` encrypts nothing and reads what is encrypted, `writes` encrypts and reads everything.
+    "none" configures no key. "reads" can decrypt Secrets but writes them unencrypted. "writes" encrypts them, and can
+    still read unencrypted ones.
     """
-    cluster = next(each.values["cluster"] for each in documents if "cluster" in each.values)
-    if how == "writes" and "secretboxEncryptionSecret" in cluster:  # to which Talos adds identity
+    cluster = next(base.values["cluster"] for base in documents if "cluster" in base.values)
+    if mode == "writes" and "secretboxEncryptionSecret" in cluster:  # Talos adds the identity provider itself
         return documents
     cluster.pop("secretboxEncryptionSecret", None)
-    others = [each for each in documents if each.kind != ENCRYPTION]
-    if Contract(*release[:2]) < ENCRYPTION_IN_STEPS:  # it knows no such document, and has identity without a key
+    others = [base for base in documents if base.kind != ENCRYPTION]
+    if Contract(*release[:2]) < ENCRYPTION_IN_STEPS:  # no such document yet; without a key, Talos uses identity
         return others
     keys = providers_of(bundle)
     plain: dict[str, Any] = {IDENTITY: {}}
-    config = config_of({"none": [plain], "reads": [plain, *keys], "writes": [*keys, plain]}[how])
+    config = config_of({"none": [plain], "reads": [plain, *keys], "writes": [*keys, plain]}[mode])
     return [*others, document(ENCRYPTION, config=config)]
 
 
 def providers(configuration: Configuration) -> tuple[str, ...]:
-    """Return by name what a control plane reads Secrets with, such as `secretbox key2`; it writes with the first."""
-    for found in configuration.of_kind(ENCRYPTION):
-        for each in found.values.get("config", {}).get("resources") or ():
-            if _SECRETS.intersection(each.get("resources") or ()):
-                return tuple(_names(each.get("providers") or ())) or (IDENTITY,)
+    """Return the names of the providers that read Secrets, such as "secretbox key2". The first one also writes."""
+    for encryption in configuration.of_kind(ENCRYPTION):
+        for resource in encryption.values.get("config", {}).get("resources") or ():
+            if _SECRETS.intersection(resource.get("resources") or ()):
+                return tuple(_provider_names(resource.get("providers") or ())) or (IDENTITY,)
         return (IDENTITY,)
     return (*(name for field, name in _FIELDS.items() if configuration.find("cluster", field)), IDENTITY)
 
 
-def _names(listed: Iterable[Mapping[str, Any]]) -> Iterator[str]:
-    for provider, settings in ((name, settings) for each in listed for name, settings in each.items()):
+def _provider_names(entries: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+    for provider, settings in ((name, settings) for entry in entries for name, settings in entry.items()):
         keys = [f"{provider} {key.get('name')}" for key in (settings or {}).get("keys") or ()]
         yield from keys or [provider]

@@ -1,31 +1,29 @@
-"""What machinery raises for every fault in a patch, a machine configuration or a secrets file."""
+"""The exceptions raised for an invalid patch, machine config or secrets file."""
 
 from talos_stacks.machinery.problems import Problem
 
 
 class ConfigError(Exception):
-    """A configuration that Talos would refuse, with every problem found; `str()` joins them with `; `.
+    """A config that Talos would reject. It holds every problem found, and ``str()`` joins them with semicolons.
 
-    A problem names the path and the line, never a secret.
+    A problem includes the path and the line, but never a secret.
     """
 
     def __init__(self, *problems: Problem | str) -> None:
-        """Take problems, each as it is or its message alone."""
-        self.problems = tuple(each if isinstance(each, Problem) else Problem(each) for each in problems)
+        self.problems = tuple(problem if isinstance(problem, Problem) else Problem(problem) for problem in problems)
         super().__init__("; ".join(map(str, self.problems)))
 
     def under(self, context: str, document: str = "") -> "ConfigError":
-        """Return the same problems in a context, and about the document of a title where one is given."""
+        """Return a copy whose problems are prefixed with ``context`` and, if given, assigned to ``document``."""
         return ConfigError(*(problem.under(context, document) for problem in self.problems))
 
 
 class AbsentError(ConfigError):
-    """A `$patch: delete` that finds nothing."""
+    """A ``$patch: delete`` that matches nothing."""
 
 
 class NotYamlError(ConfigError):
-    """A text that is not YAML. Its one problem is in the parser's words, which can quote the text."""
+    """A YAML syntax error. Its only problem has the parser's message, which may quote the input."""
 
-    def __init__(self, words: str, line: int | None) -> None:
-        """Take what the parser says of a line."""
-        super().__init__(Problem(words, line=line, context=("this is not YAML",)))
+    def __init__(self, message: str, line: int | None) -> None:
+        super().__init__(Problem(message, line=line, context=("invalid YAML",)))

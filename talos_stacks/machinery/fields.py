@@ -1,6 +1,6 @@
-"""What the documents of Talos 1.14 say, as the fields of the v1alpha1 document that say it before.
+"""Map the typed documents of Talos 1.14 to the v1alpha1 fields that they replace.
 
-So whoever reads a configuration asks for one place, whichever form it has.
+Callers can then look up a setting by one path, whichever format the config has.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -12,17 +12,17 @@ from talos_stacks.machinery.secrets import encoded
 from talos_stacks.machinery.values import copied, get
 
 Path = tuple[str, ...]
-Place = tuple[str | int, ...]
+IndexedPath = tuple[str | int, ...]
 SECRETBOX_KEY = "key2"
-"""The name of the key for encryption at rest, which etcd holds beside what it encrypts."""
+"""The name of the secretbox key. etcd stores this name with the encrypted data."""
 Fields = dict[str, Any]
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
-_SELECTED = 'disk.dev_path == "'
+_DISK_SELECTOR_PREFIX = 'disk.dev_path == "'
 
 
 @dataclass(frozen=True)
 class Move:
-    """A place in the documents of a kind, the field that says the same, and how its value is written there."""
+    """Maps a key of a document kind to the equivalent v1alpha1 field, with a function that converts the value."""
 
     kind: str
     key: Path
@@ -30,43 +30,48 @@ class Move:
     written: Callable[[Any], Any] = copied
 
 
-def _pair(pair: Mapping[str, str]) -> dict[str, str]:
+def _encode_pair(pair: Mapping[str, str]) -> dict[str, str]:
     return {"crt": encoded(pair.get("cert", "")), "key": encoded(pair.get("key", ""))}
 
 
-def _certificates(accepted: Iterable[str]) -> list[dict[str, str]]:
-    return [{"crt": encoded(each)} for each in accepted]
+def _encode_certificates(accepted: Iterable[str]) -> list[dict[str, str]]:
+    return [{"crt": encoded(certificate)} for certificate in accepted]
 
 
-def _secretbox(encryption: Any) -> str | None:
-    """Return the key under the name that Talos has for it, wherever it stands among others."""
-    keys = [key for box in _below(encryption, "secretbox") for name in _below(box, "keys") for key in _items(name)]
+def _secretbox_secret(encryption: Any) -> str | None:
+    """Return the secret of the secretbox key that has Talos's key name, at any position among the providers."""
+    keys = [
+        key
+        for box in _find_all(encryption, "secretbox")
+        for name in _find_all(box, "keys")
+        for key in _dict_items(name)
+    ]
     return next((key.get("secret") for key in keys if key.get("name") == SECRETBOX_KEY), None)
 
 
-def _below(value: Any, key: str) -> Iterator[Any]:
-    """Yield what stands under a key, at any depth: nobody has checked yet where that is."""
+def _find_all(value: Any, key: str) -> Iterator[Any]:
+    """Yield the values under a key at any depth, because the structure has not been validated yet."""
     if isinstance(value, dict):
         yield from (item for name, item in value.items() if name == key)
     for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        yield from _below(item, key)
+        yield from _find_all(item, key)
 
 
-def _items(value: Any) -> list[dict[str, Any]]:
+def _dict_items(value: Any) -> list[dict[str, Any]]:
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
 def _moves() -> Iterator[Move]:
-    for kind, keys, at in _SAME:
+    for kind, keys, parent in _UNCONVERTED:
         for key in keys.split():
-            name, _, other = key.partition("=")
-            yield Move(kind, tuple(name.split(".")), (*at.split("."), *(other or name).split(".")))
+            name, _, field_name = key.partition("=")
+            yield Move(kind, tuple(name.split(".")), (*parent.split("."), *(field_name or name).split(".")))
     yield Move("KubeProxyConfig", ("enabled",), ("cluster", "proxy", "disabled"), lambda enabled: not enabled)
     yield Move("KubeCoreDNSConfig", ("enabled",), ("cluster", "coreDNS", "disabled"), lambda enabled: not enabled)
-    yield Move("KubeAPIServerCAConfig", ("issuingCA",), ("cluster", "ca"), _pair)
-    yield Move("KubeAPIServerCAConfig", ("acceptedCAs",), ("cluster", "acceptedCAs"), _certificates)
-    yield Move("KubeAggregatorCAConfig", ("issuingCA",), ("cluster", "aggregatorCA"), _pair)
-    yield Move("KubeEtcdEncryptionConfig", ("config",), ("cluster", "secretboxEncryptionSecret"), _secretbox)
+    yield Move("KubeAPIServerCAConfig", ("issuingCA",), ("cluster", "ca"), _encode_pair)
+    yield Move("KubeAPIServerCAConfig", ("acceptedCAs",), ("cluster", "acceptedCAs"), _encode_certificates)
+    yield Move("KubeAggregatorCAConfig", ("issuingCA",), ("cluster", "aggregatorCA"), _encode_pair)
+    yield Move("KubeEtcdEncryptionConfig", ("config",), ("cluster", "secretboxEncryptionSecret"), _secretbox_secret)
     yield Move("KubeServiceAccountConfig", ("issuer", "privateKey"), ("cluster", "serviceAccount", "key"), encoded)
     yield Move("KubePrismConfig", ("port",), ("machine", "features", "kubePrism", "enabled"), bool)
     yield Move("DiscoveryServiceConfig", ("endpoint",), ("cluster", "discovery", "enabled"), bool)
@@ -74,7 +79,7 @@ def _moves() -> Iterator[Move]:
 
 
 _COMPONENT = "image extraArgs env resources"
-_SAME = (
+_UNCONVERTED = (
     ("KubeClusterConfig", "clusterName endpoint=controlPlane.endpoint", "cluster"),
     ("KubeNetworkConfig", "dnsDomain podSubnets serviceSubnets", "cluster.network"),
     ("KubeNodeConfig", "labels=nodeLabels annotations=nodeAnnotations taints=nodeTaints", "machine"),
@@ -96,45 +101,45 @@ _SAME = (
     ("UnattendedInstallConfig", "installer.image=image provisioning.wipe=wipe", "machine.install"),
     ("UnattendedInstallConfig", "provisioning.diskSelector=diskSelector", "machine.install"),
 )
-"""What is written alike: the kind, its keys with other names where they have some, and where the fields are."""
+"""Keys whose values need no conversion, as (kind, keys, v1alpha1 parent). "key=field" marks a different name."""
 MOVES = tuple(_moves())
 _KINDS = frozenset(("KubeInlineManifestConfig", "KubeExternalManifestConfig", *(move.kind for move in MOVES)))
 
 
 def in_fields(main: Mapping[str, Any], others: Iterable[tuple[str, Mapping[str, Any]]]) -> Mapping[str, Any]:
-    """Return the v1alpha1 document with what others say, which are kinds and values; itself where none of them does."""
-    said = [(kind, values) for kind, values in others if kind in _KINDS]
-    found = dict(said)
-    if not found:
+    """Return the v1alpha1 values merged with the (kind, values) of other documents, or ``main`` if none is mapped."""
+    mapped = [(kind, values) for kind, values in others if kind in _KINDS]
+    by_kind = dict(mapped)
+    if not by_kind:
         return main
     fields: Fields = copied(dict(main))
     for move in MOVES:
-        value = get(found.get(move.kind), *move.key)
+        value = get(by_kind.get(move.kind), *move.key)
         if value is not None and (written := move.written(value)) is not None:
-            _put(fields, move.field, written)
-    _complete(fields, found)
-    for kind, values in said:
-        _put_into_list(fields, kind, values)
+            _set_field(fields, move.field, written)
+    _add_implied_fields(fields, by_kind)
+    for kind, values in mapped:
+        _append_manifest(fields, kind, values)
     return fields
 
 
-def _complete(fields: Fields, found: Mapping[str, Mapping[str, Any]]) -> None:
-    """Add what is said by leaving something out, and what a worker has in another place."""
+def _add_implied_fields(fields: Fields, by_kind: Mapping[str, Mapping[str, Any]]) -> None:
+    """Add the settings implied by omissions, and normalize the worker's CA and the install disk."""
     cluster = fields.setdefault("cluster", {})
-    if "KubeAPIServerConfig" in found:  # which control planes have
-        if "KubeFlannelCNIConfig" not in found:
-            _put(cluster, ("network", "cni", "name"), "none")
-        if _CONTROL_PLANE not in found.get("KubeNodeConfig", {}).get("taints", {}):
+    if "KubeAPIServerConfig" in by_kind:  # only control plane nodes have this document
+        if "KubeFlannelCNIConfig" not in by_kind:
+            _set_field(cluster, ("network", "cni", "name"), "none")
+        if _CONTROL_PLANE not in by_kind.get("KubeNodeConfig", {}).get("taints", {}):
             cluster["allowSchedulingOnControlPlanes"] = True
     if "ca" not in cluster and cluster.get("acceptedCAs"):
         cluster["ca"], *cluster["acceptedCAs"] = cluster["acceptedCAs"]
-    expression = get(found.get("UnattendedInstallConfig"), "provisioning", "diskSelector", "match") or ""
-    if expression.startswith(_SELECTED):
+    expression = get(by_kind.get("UnattendedInstallConfig"), "provisioning", "diskSelector", "match") or ""
+    if expression.startswith(_DISK_SELECTOR_PREFIX):
         del fields["machine"]["install"]["diskSelector"]
-        fields["machine"]["install"]["disk"] = expression.removeprefix(_SELECTED).removesuffix('"')
+        fields["machine"]["install"]["disk"] = expression.removeprefix(_DISK_SELECTOR_PREFIX).removesuffix('"')
 
 
-def _put_into_list(fields: Fields, kind: str, values: Mapping[str, Any]) -> None:
+def _append_manifest(fields: Fields, kind: str, values: Mapping[str, Any]) -> None:
     if kind == "KubeInlineManifestConfig":
         entry = {"name": values.get("name", ""), "contents": values.get("manifest", "")}
         fields["cluster"].setdefault("inlineManifests", []).append(entry)
@@ -142,23 +147,23 @@ def _put_into_list(fields: Fields, kind: str, values: Mapping[str, Any]) -> None
         fields["cluster"].setdefault("extraManifests", []).append(values.get("url", ""))
 
 
-def _put(fields: Fields, path: Path, value: Any) -> None:
+def _set_field(fields: Fields, path: Path, value: Any) -> None:
     for key in path[:-1]:
         fields = fields.setdefault(key, {})
     fields[path[-1]] = value
 
 
 @lru_cache(maxsize=4096)
-def places_of(field: Place) -> tuple[tuple[str, Place], ...]:
-    """Return each kind whose documents say what a field says, and where in them; checks ask it of every patch."""
+def places_of(field: IndexedPath) -> tuple[tuple[str, IndexedPath], ...]:
+    """Return the document kinds and paths that replace a v1alpha1 field. Cached: checks call it for every patch."""
     return tuple(
         (move.kind, (*move.key, *field[len(move.field) :])) for move in MOVES if field[: len(move.field)] == move.field
     )
 
 
-def field_of(kind: str, place: Place) -> Place | None:
-    """Return the field that says what a place in a document of a kind says."""
+def field_of(kind: str, path: IndexedPath) -> IndexedPath | None:
+    """Return the v1alpha1 field that corresponds to a path in a typed document, or None."""
     for move in MOVES:
-        if move.kind == kind and place[: len(move.key)] == move.key:
-            return (*move.field, *place[len(move.key) :])
+        if move.kind == kind and path[: len(move.key)] == move.key:
+            return (*move.field, *path[len(move.key) :])
     return None

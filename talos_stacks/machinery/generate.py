@@ -1,4 +1,4 @@
-"""Generating a machine configuration as Talos's library does: base documents for a contract, then the patches."""
+"""Generate a machine config as Talos's library does: create the base documents for a contract, then patch them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -19,15 +19,16 @@ MACHINE_TYPES = ("controlplane", "worker")
 
 @dataclass(frozen=True)
 class GenerateArgs:
-    """What a configuration is made from.
+    """The inputs for generating a machine config.
 
-    `talos_version` says the contract, such as `v1.13`. `runs` is the release that the machine runs, whose words patches
-    may use; without it, the contract's.
-    `encryption` is a word of `machinery.encryption.encrypting`; without it Secrets are encrypted as Talos's own
-    generator has it.
-    `tolerant` lets a `$patch: delete` do nothing where there is nothing to delete, which Talos refuses.
-    `lenient` leaves out keys of patches that Talos does not know and values of the wrong type, for a look at all the
-    rest.
+    Attributes:
+        talos_version: The version contract, such as v1.13.
+        runs: The Talos version that the node runs. Patches may use its fields. The default is the contract's version.
+        encryption: The encryption-at-rest mode: "none", "reads" or "writes". By default, Secrets are encrypted as by
+            Talos's own generator.
+        tolerant: Whether to ignore a ``$patch: delete`` that matches nothing. Talos rejects it.
+        lenient: Whether to drop unknown keys and values of the wrong type from patches, so that the rest of the config
+            can be checked.
     """
 
     cluster_name: str
@@ -44,37 +45,37 @@ class GenerateArgs:
 
     @property
     def contract(self) -> Contract:
-        """The contract; raises ConfigError where the version is none."""
+        """The version contract. Raises ConfigError if the version is invalid."""
         return contract_of(self.talos_version)
 
     @property
     def release(self) -> Release:
-        """The release of Talos's library that reads the patches and writes the configuration."""
+        """The Talos library release whose rules apply when reading the patches and writing the config."""
         return maker_of(self.contract, self.runs)
 
 
 def generate_configuration(args: GenerateArgs) -> str:
-    """Return the machine configuration as YAML; raise ConfigError for what Talos's library refuses.
+    """Return the machine config as YAML. Raises ConfigError for input that Talos's library would reject.
 
-    Like that it does not validate the result: see machinery.validate.
+    Like the library, this function does not validate the result. Use ``validate`` for that.
     """
     if args.machine_type not in MACHINE_TYPES:
         raise ConfigError(f'machine_type "{args.machine_type}" must be controlplane or worker')
     if not args.cluster_name:
         raise ConfigError("cluster_name must not be empty")
     if not args.contract.after(7):
-        raise ConfigError(f"contract {args.contract} is older than v1.8, the oldest known here")
+        raise ConfigError(f"contract {args.contract} is older than v1.8, the oldest supported contract")
     check_cluster_endpoint(args.cluster_endpoint)
     patches = read_patches(args.patches, args.release, lenient=args.lenient)
     try:
         documents = apply_patches(base_of(args), patches, args.release, tolerant=args.tolerant)
         return write_documents(documents, args.release)
     except ConfigError as error:
-        raise error.under(f"the {args.machine_type} configuration cannot be made") from None
+        raise error.under(f"cannot generate the {args.machine_type} config") from None
 
 
 def read_patches(patches: Sequence[str], release: Release, *, lenient: bool = False) -> list[Patch]:
-    """Return patches as a release reads them; raise ConfigError saying which one is wrong."""
+    """Parse patches as a Talos release does. Raises ConfigError with the index of the first invalid patch."""
     result = []
     for index, text in enumerate(patches):
         try:
@@ -85,30 +86,30 @@ def read_patches(patches: Sequence[str], release: Release, *, lenient: bool = Fa
 
 
 def check_cluster_endpoint(endpoint: str) -> None:
-    """Raise ConfigError for a cluster_endpoint that is no https URL with a host."""
-    what = "cluster_endpoint is invalid"
+    """Raise ConfigError unless the endpoint is an https URL with a host."""
+    prefix = "cluster_endpoint is invalid"
     try:
         url = go_url(endpoint)
     except ValueError as error:
         if "/" in endpoint:
-            raise ConfigError(f"{what}: it must be {error}") from None
-        raise ConfigError(f"{what}: it has no scheme: write https://{endpoint}") from None
+            raise ConfigError(f"{prefix}: it must be {error}") from None
+        raise ConfigError(f"{prefix}: it has no scheme; use https://{endpoint}") from None
     if not url.scheme:
-        raise ConfigError(f"{what}: it has no scheme: write https://{endpoint}")
+        raise ConfigError(f"{prefix}: it has no scheme; use https://{endpoint}")
     if url.scheme != "https":
-        raise ConfigError(f"{what}: its scheme must be https, not {url.scheme}")
+        raise ConfigError(f"{prefix}: its scheme must be https, not {url.scheme}")
     if problem := host_problem(endpoint):
-        raise ConfigError(f"{what}: {problem}")
+        raise ConfigError(f"{prefix}: {problem}")
 
 
 def host_problem(endpoint: str) -> str:
-    """Return what is wrong with the host or port of a URL, or nothing."""
+    """Return the problem with the host or port of a URL, or an empty string."""
     try:
         url = go_url(endpoint)
     except ValueError as error:
         return f"it must be {error}"
     if url.host.count(":") > 2 and not ("[" in url.host and "]" in url.host):
-        return "an IPv6 address in it must stand in brackets"
+        return "an IPv6 address must be enclosed in brackets"
     if not url.hostname:
         return "it has no host"
     if url.port and not 1 <= int(url.port) <= 65535:
@@ -117,7 +118,7 @@ def host_problem(endpoint: str) -> str:
 
 
 def base_of(args: GenerateArgs) -> list[Document]:
-    """Return the documents before any patch, for the caller to change."""
+    """Return the unpatched documents as a copy that the caller may modify."""
     kubernetes = args.kubernetes_version.removeprefix("v")
     key = (args.machine_type, args.cluster_name, args.cluster_endpoint, kubernetes)
     documents = [document.copy() for document in _cached_base(*key, args.machine_secrets, args.contract)]

@@ -1,4 +1,4 @@
-"""Forms that Go's libraries read and Talos relies on: durations and sizes in bytes."""
+"""Parse and format durations, byte sizes and IP addresses as Talos's Go libraries do."""
 
 import re
 from decimal import Decimal
@@ -9,7 +9,7 @@ _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)")
 
 
 def duration(text: str) -> int | None:
-    """Return the nanoseconds of a duration such as `1h15m30.5s`, or None where it is not one."""
+    """Parse a duration such as 1h15m30.5s into nanoseconds. Return None if it is invalid."""
     if text in ("0", "+0", "-0"):
         return 0
     sign, body = (-1 if text[:1] == "-" else 1), text.lstrip("+-") if text[:1] in "+-" else text
@@ -20,12 +20,12 @@ def duration(text: str) -> int | None:
 
 
 def duration_text(nanoseconds: int) -> str:
-    """Return a duration as Go writes it: `1h15m0s`, `1.5s`, `100ms`."""
-    sign, left = ("-" if nanoseconds < 0 else ""), abs(nanoseconds)
-    if left < 10**9:
-        unit = next(name for name in ("ms", "µs", "ns") if left >= _UNITS[name])
-        return f"{sign}{_trim(Decimal(left) / _UNITS[unit])}{unit}"
-    minutes, rest = divmod(left, _UNITS["m"])
+    """Format a duration as Go does: 1h15m0s, 1.5s, 100ms."""
+    sign, magnitude = ("-" if nanoseconds < 0 else ""), abs(nanoseconds)
+    if magnitude < 10**9:
+        unit = next(name for name in ("ms", "µs", "ns") if magnitude >= _UNITS[name])
+        return f"{sign}{_trim(Decimal(magnitude) / _UNITS[unit])}{unit}"
+    minutes, rest = divmod(magnitude, _UNITS["m"])
     hours, minutes = divmod(minutes, 60)
     seconds = f"{_trim(Decimal(rest) / 10**9)}s"
     return sign + (f"{hours}h{minutes}m{seconds}" if hours else f"{minutes}m{seconds}" if minutes else seconds)
@@ -45,7 +45,7 @@ _SIZES = {"": 1, "b": 1} | {
 
 
 def bytes_of(text: str) -> int:
-    """Return the bytes of a size such as `50GiB`, `100 MB` or `1,024`; raise ValueError for anything else."""
+    """Parse a size such as "50GiB", "100 MB" or "1,024" into bytes. Raises ValueError if it is invalid."""
     match = re.fullmatch(r"([0-9.,]+)\s*([A-Za-z]*)\s*", text)
     factor = _SIZES.get(match[2].lower()) if match else None
     number = match[1].replace(",", "") if match else ""
@@ -58,7 +58,7 @@ def bytes_of(text: str) -> int:
 
 
 def address_text(text: str) -> str:
-    """Return an IP address as Go writes it; raise ValueError for what is none."""
+    """Format an IP address as Go does. Raises ValueError if it is invalid."""
     address = ip_address(text)
     mapped = getattr(address, "ipv4_mapped", None)
     zone = text.partition("%")[2]

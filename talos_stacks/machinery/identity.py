@@ -1,4 +1,4 @@
-"""A client identity of Talos's API for one role and a short time, and what can be told of it without its key."""
+"""Issue short-lived Talos API client certificates for a role, and read certificate validity dates."""
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -11,43 +11,45 @@ from talos_stacks.machinery.secrets import KeyPair
 
 ROLES = ("os:admin", "os:operator", "os:reader", "os:etcd:backup")
 BACKDATED = timedelta(minutes=5)
-"""How long before now a certificate is valid already, for machines whose clocks are behind."""
+"""How far a certificate is backdated, to allow for nodes whose clocks are behind."""
 
 
 @dataclass(frozen=True)
 class Identity:
-    """A certificate with its key."""
+    """A client certificate with its private key."""
 
     pair: KeyPair = field(repr=False)
     serial: str
-    """In hexadecimal."""
+    """The serial number, in hexadecimal."""
     fingerprint: str
-    """SHA-256 of the certificate, in hexadecimal."""
+    """The SHA-256 digest of the certificate, in hexadecimal."""
     until: datetime
 
 
 def end_of(crt: str) -> datetime:
-    """Return when a certificate in PEM form ends; raises ValueError where it is none."""
+    """Return when a PEM certificate expires. Raises ValueError if it is invalid."""
     return x509.load_pem_x509_certificate(crt.encode()).not_valid_after_utc
 
 
 def start_of(crt: str) -> datetime:
-    """Return when a certificate in PEM form begins; raises ValueError where it is none."""
+    """Return when a PEM certificate becomes valid. Raises ValueError if it is invalid."""
     return x509.load_pem_x509_certificate(crt.encode()).not_valid_before_utc
 
 
 def identity(ca: KeyPair, role: str, lifetime: timedelta, now: datetime | None = None) -> Identity:
-    """Return an identity signed by the machines' CA, as Talos makes them: the role is its organization.
+    """Issue a client certificate from the Talos CA. As in Talos, the role is the subject's organization.
 
-    Raises ValueError, without a secret, when the CA is none or ends before the identity would.
+    Raises ValueError if the CA is invalid or expires before the certificate would. The message contains no secret.
     """
     moment = (now or datetime.now(UTC)).replace(microsecond=0)
     try:
-        ends = end_of(ca.crt)
+        ca_expiry = end_of(ca.crt)
         pair = client_certificate(ca, role, lifetime=BACKDATED + lifetime, now=moment - BACKDATED)
-        made = x509.load_pem_x509_certificate(pair.crt.encode())
+        certificate = x509.load_pem_x509_certificate(pair.crt.encode())
     except ValueError:
-        raise ValueError("the CA of the machines cannot be read") from None
-    if made.not_valid_after_utc > ends:
-        raise ValueError(f"the CA of the machines ends on {ends:%Y-%m-%d}, before this certificate would")
-    return Identity(pair, f"{made.serial_number:x}", made.fingerprint(SHA256()).hex(), made.not_valid_after_utc)
+        raise ValueError("the Talos CA cannot be parsed") from None
+    if certificate.not_valid_after_utc > ca_expiry:
+        raise ValueError(f"the Talos CA expires on {ca_expiry:%Y-%m-%d}, before this certificate would")
+    return Identity(
+        pair, f"{certificate.serial_number:x}", certificate.fingerprint(SHA256()).hex(), certificate.not_valid_after_utc
+    )

@@ -1,4 +1,4 @@
-"""Secrets from elsewhere: read with care, brought into the form that Talos reads, refused where they cannot serve."""
+"""Import existing cluster secrets: validate them, and convert them to the format that Talos reads."""
 
 import base64
 import binascii
@@ -20,148 +20,163 @@ PLACES: Mapping[str, str] = {
     **{attribute: ".".join(path) for attribute, path in TEXTS.items()},
     **{f"{attribute}.{part}": f"certs.{name}.{part}" for attribute, name in PAIRS.items() for part in ("crt", "key")},
 }
-"""Where a secrets.yaml has each part of a bundle, such as ``k8s.crt``."""
-_MAKE = "make the file with `talosctl gen secrets`"
+"""The secrets.yaml path of each part of a bundle, keyed by names such as ``k8s.crt``."""
+_GENERATE_HINT = "generate the file with `talosctl gen secrets`"
 _TOKEN = re.compile(r"[a-z0-9]{6}\.[a-z0-9]{16}")
-_BYTES = 32
-"""Behind the base64 of the cluster's secret and of the key for encryption at rest."""
+_SECRET_LENGTH = 32
+"""The decoded length of the cluster secret and of the encryption-at-rest key."""
 
 
-class RefusedSecrets(FindingsError):  # noqa: N818 - the secrets are what is refused
-    """Secrets that cannot be imported, with everything that is wrong with them and without any of their values."""
+class RefusedSecrets(FindingsError):  # noqa: N818
+    """Secrets that cannot be imported. It holds every problem, and none of the secret values."""
 
 
 @dataclass(frozen=True)
 class Imported:
-    """Secrets that can be imported."""
+    """Secrets that passed validation."""
 
     bundle: Bundle = field(repr=False)
     is_converted: bool
-    """Whether the file has anything in a form that Talos does not read."""
+    """Whether any value had to be converted to the format that Talos reads."""
     warnings: tuple[Finding, ...]
-    """The CAs that end within a year, and those that are one for two purposes."""
+    """Warnings about CAs that expire within a year or are used for two purposes."""
 
 
 def import_secrets_yaml(text: str, now: datetime | None = None) -> Imported:
-    """Return the secrets of a secrets.yaml of any origin; raise RefusedSecrets with every fault."""
+    """Import a secrets.yaml from any source. Raises ``RefusedSecrets`` with every problem."""
     try:
         document = secrets_document(text)
-    except NotYamlError as error:  # the parser's words can quote the text
+    except NotYamlError as error:  # the parser's message may quote a secret
         line = error.problems[0].line
         raise RefusedSecrets(
-            [refusal("", f"this is not YAML{'' if line is None else f' (line {line})'}", _MAKE)]
+            [refusal("", f"is not valid YAML{'' if line is None else f' (line {line})'}", _GENERATE_HINT)]
         ) from None
     except ConfigError as error:
-        raise RefusedSecrets(refusal("", str(each), _MAKE) for each in error.problems) from None
+        raise RefusedSecrets(refusal("", str(problem), _GENERATE_HINT) for problem in error.problems) from None
     if "sops" in document:
-        raise RefusedSecrets([refusal("", "is encrypted by SOPS", "decrypt it: `sops decrypt`")])
+        raise RefusedSecrets([refusal("", "is encrypted with SOPS", "decrypt it with `sops decrypt`")])
     problems: list[Problem] = []
-    given = read_tree(document, problems)
-    return examined(given, PLACES, [refusal("", each.message, _MAKE) for each in problems], now)
+    secrets = read_tree(document, problems)
+    return examined(secrets, PLACES, [refusal("", problem.message, _GENERATE_HINT) for problem in problems], now)
 
 
 def examined(
-    given: Bundle, places: Mapping[str, str], refusals: Sequence[Finding] = (), now: datetime | None = None
+    secrets: Bundle, locations: Mapping[str, str], errors: Sequence[Finding] = (), now: datetime | None = None
 ) -> Imported:
-    """Return secrets of any origin in the form that Talos reads; raise RefusedSecrets with every fault.
+    """Validate secrets and convert them to the format that Talos reads. Raises ``RefusedSecrets`` with every problem.
 
-    Each CA is one, signed itself, is in date and fits its key, and that of Talos is for Talos alone; keys are strong
-    enough and not encrypted; tokens have their form. ``places`` are named in messages, like those of a secrets.yaml;
-    ``refusals`` are what is known to be wrong already. What is empty is not looked at.
+    Each CA must be a self-signed CA certificate that is currently valid and matches its key. The Talos CA must not be
+    used for anything else. Keys must be strong enough and unencrypted, and tokens must be well formed. Empty values
+    are skipped.
+
+    Args:
+        secrets: The secrets to import.
+        locations: The name to use in messages for each part of the bundle.
+        errors: Errors that the caller has already found.
+        now: The time at which the CAs must be valid.
     """
-    found = list(refusals)
-    pairs: dict[str, Any] = {name: _pair(name, getattr(given, name), places, found) for name in PAIRS}
-    bundle = replace(given, **pairs)
-    found += _text_refusals(bundle, places)
+    findings = list(errors)
+    pairs: dict[str, Any] = {name: _convert_pair(name, getattr(secrets, name), locations, findings) for name in PAIRS}
+    bundle = replace(secrets, **pairs)
+    findings += _check_tokens_and_keys(bundle, locations)
     for attribute in PAIRS:
-        found += _pair_refusals(attribute, getattr(bundle, attribute), places, now)
+        findings += _check_pair(attribute, getattr(bundle, attribute), locations, now)
     authorities = {name: pair for name in PAIRS if (pair := getattr(bundle, name)).crt}
-    found += _of_talos_and_others(authorities, places)
-    if found:
-        raise RefusedSecrets(found)
-    warnings = (*_ending(authorities, places, now), *_of_two_purposes(authorities, places))
-    return Imported(bundle, bundle != given, warnings)
+    findings += _check_shared_talos_ca(authorities, locations)
+    if findings:
+        raise RefusedSecrets(findings)
+    warnings = (*_check_expiry(authorities, locations, now), *_check_shared_cas(authorities, locations))
+    return Imported(bundle, bundle != secrets, warnings)
 
 
-def refusal(place: str, message: str, cure: str) -> Finding:
-    """Return what is wrong at a place such as `certs.k8s.key`, or with the file as a whole."""
-    return Finding(Place(), f"{place} {message}".strip(), cure)
+def refusal(location: str, message: str, cure: str) -> Finding:
+    """Return a finding about a location such as certs.k8s.key, or about the whole file if the location is empty."""
+    return Finding(Place(), f"{location} {message}".strip(), cure)
 
 
-def _pair(attribute: str, given: KeyPair, places: Mapping[str, str], refusals: list[Finding]) -> KeyPair:
-    def taken(part: str, convert: Callable[[str], str]) -> str:
-        text: str = getattr(given, part)
+def _convert_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], errors: list[Finding]) -> KeyPair:
+    def convert_part(part: str, convert: Callable[[str], str]) -> str:
+        text: str = getattr(pair, part)
         try:
             return convert(text) if text else ""
         except PemError as error:
-            refusals.append(refusal(places[f"{attribute}.{part}"], str(error), error.cure))
+            errors.append(refusal(locations[f"{attribute}.{part}"], str(error), error.cure))
             return ""
 
-    return KeyPair(taken("crt", converted_certificate), taken("key", converted_key))
+    return KeyPair(convert_part("crt", converted_certificate), convert_part("key", converted_key))
 
 
-def _pair_refusals(attribute: str, pair: KeyPair, places: Mapping[str, str], now: datetime | None) -> Iterator[Finding]:
+def _check_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], now: datetime | None) -> Iterator[Finding]:
     if pair.crt:
-        where = places[f"{attribute}.crt"]
-        yield from (refusal(where, problem, cure) for problem, cure in authority_problems(pair, now))
-    # Reading a long RSA key again would double the time.
+        location = locations[f"{attribute}.crt"]
+        yield from (refusal(location, problem, cure) for problem, cure in authority_problems(pair, now))
+    # Check only the header, because parsing a long RSA key again would double the run time.
     elif attribute == KEY_ALONE and header(pair.key).startswith("ED25519"):
-        cure = "take the key that signs the tokens of the cluster, sa.key"
-        yield refusal(places[f"{attribute}.key"], "is an Ed25519 key, with which Kubernetes signs no tokens", cure)
+        cure = "use the cluster's service account signing key, sa.key"
+        yield refusal(
+            locations[f"{attribute}.key"], "is an Ed25519 key, which Kubernetes cannot sign tokens with", cure
+        )
 
 
-def _ending(authorities: Mapping[str, KeyPair], places: Mapping[str, str], now: datetime | None) -> Iterator[Finding]:
+def _check_expiry(
+    authorities: Mapping[str, KeyPair], locations: Mapping[str, str], now: datetime | None
+) -> Iterator[Finding]:
     for name, pair in authorities.items():
         if end := ends_soon(pair, now):
-            message = f"ends on {end:%Y-%m-%d}, within a year"
-            yield refusal(places[f"{name}.crt"], message, "plan the rotation of this CA")
+            message = f"expires on {end:%Y-%m-%d}, within a year"
+            yield refusal(locations[f"{name}.crt"], message, "plan to rotate this CA")
 
 
-def _of_talos_and_others(authorities: Mapping[str, KeyPair], places: Mapping[str, str]) -> Iterator[Finding]:
-    """Whoever Kubernetes gives a certificate could rule the machines."""
+def _check_shared_talos_ca(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:
+    """Reject a shared Talos CA, because anyone who gets a certificate from Kubernetes could control the nodes."""
     for name, pair in authorities.items():
         if name != "os" and "os" in authorities and are_the_same(pair, authorities["os"]):
-            message = f"is the CA of {places[f'{name}.crt']} too, whose clients the machines would let in"
-            cure = "take another CA for Talos; where it is in use, run `talosctl rotate-ca` first"
-            yield refusal(places["os.crt"], message, cure)
+            message = f"is the same CA as {locations[f'{name}.crt']}, so the Talos API would trust that CA's clients"
+            cure = "use a separate CA for Talos; on a running cluster, run `talosctl rotate-ca` first"
+            yield refusal(locations["os.crt"], message, cure)
 
 
-def _of_two_purposes(authorities: Mapping[str, KeyPair], places: Mapping[str, str]) -> Iterator[Finding]:
-    """Some clusters of kubeadm were given one CA for all, and run."""
+def _check_shared_cas(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:
+    """Only warn about other shared CAs, because some working kubeadm clusters use one CA for everything."""
     for one, other in combinations(authorities, 2):
         if are_the_same(authorities[one], authorities[other]):
-            message = f"is the CA of {places[f'{other}.crt']} too: each lets in the clients of the other"
-            yield refusal(places[f"{one}.crt"], message, "take a CA for each; where it is in use, rotate it")
+            message = f"is the same CA as {locations[f'{other}.crt']}, so each service trusts the other's clients"
+            yield refusal(
+                locations[f"{one}.crt"], message, "use separate CAs; on a running cluster, rotate one of them"
+            )
 
 
-def _text_refusals(bundle: Bundle, places: Mapping[str, str]) -> Iterator[Finding]:
+def _check_tokens_and_keys(bundle: Bundle, locations: Mapping[str, str]) -> Iterator[Finding]:
     if bundle.bootstrap_token and not _TOKEN.fullmatch(bundle.bootstrap_token):
-        message = "is no bootstrap token: six characters, a dot and sixteen more, all of a-z and 0-9"
-        cure = "take the one that the cluster has, or for a new one `kubeadm token generate`"
-        yield refusal(places["bootstrap_token"], message, cure)
+        message = "is not a valid bootstrap token: expected 6 characters, a dot and 16 characters, all a-z or 0-9"
+        cure = "use the cluster's token, or create one with `kubeadm token generate`"
+        yield refusal(locations["bootstrap_token"], message, cure)
     for attribute in ("cluster_secret", "secretbox_encryption_secret"):
-        if (value := getattr(bundle, attribute)) and not _is_long_enough(value):
-            message, cure = f"is not base64 of {_BYTES} bytes", "copy it as it is where it is in use"
-            yield refusal(places[attribute], message, cure)
+        if (value := getattr(bundle, attribute)) and not _has_secret_length(value):
+            message, cure = (
+                f"must be {_SECRET_LENGTH} bytes encoded in base64",
+                "copy it unchanged from the source cluster",
+            )
+            yield refusal(locations[attribute], message, cure)
     if bundle.secretbox_encryption_secret and bundle.aescbc_encryption_secret:
-        message = "is given as well as secrets.secretboxencryptionsecret, and Talos takes one of the two"
-        yield refusal(places["aescbc_encryption_secret"], message, _MIGRATE)
+        message = "is set together with secrets.secretboxencryptionsecret, but Talos accepts only one of them"
+        yield refusal(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
     elif bundle.aescbc_encryption_secret:
-        message = "is the only key for encryption at rest, and Talos writes none of its kind into a configuration"
-        yield refusal(places["aescbc_encryption_secret"], message, _MIGRATE)
+        message = "is the only encryption-at-rest key, but Talos does not write AES-CBC keys into a generated config"
+        yield refusal(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
     elif not bundle.secretbox_encryption_secret:
-        cure = "make one with `head -c 32 /dev/urandom | base64`"
-        yield refusal(places["secretbox_encryption_secret"], "is missing", cure)
+        cure = "generate one with `head -c 32 /dev/urandom | base64`"
+        yield refusal(locations["secretbox_encryption_secret"], "is missing", cure)
 
 
-_MIGRATE = (
-    "put a secretboxencryptionsecret in its place, and give the API servers the old key, by which they read what is"
-    ' encrypted with it, in a patch: cluster.aescbcEncryptionSecret: {{ secret("...") | flow }}'
+_MIGRATION_HINT = (
+    "replace it with a secretboxencryptionsecret, and pass the old key to the API servers so that they can read"
+    ' existing data, in a patch: cluster.aescbcEncryptionSecret: {{ secret("...") | flow }}'
 )
 
 
-def _is_long_enough(text: str) -> bool:
+def _has_secret_length(text: str) -> bool:
     try:
-        return len(base64.b64decode(text, validate=True)) == _BYTES
+        return len(base64.b64decode(text, validate=True)) == _SECRET_LENGTH
     except (binascii.Error, ValueError):
         return False

@@ -1,8 +1,8 @@
-"""JSON patches as Talos applies them, to configurations of one document only.
+"""Apply JSON patches as Talos does. Talos supports them only for single-document configs.
 
-The library behind it is laxer than RFC 6902 in places (an absent key can be replaced, copied and tested for null; a
-pointer may lack its first slash; an index may be negative) and stricter in one: what a test compares is the text of a
-scalar, so that 7445.0 is not 7445.
+Talos's JSON patch library is more lenient than RFC 6902: an absent key can be replaced, copied and tested for null, a
+pointer may omit its leading slash, and an index may be negative. It is stricter in one way: "test" compares the text
+of scalars, so 7445.0 does not equal 7445.
 """
 
 import json
@@ -17,11 +17,11 @@ Operation: TypeAlias = dict[str, Any]
 _TOKEN = re.compile(r'\s*(?:(?P<sign>[\[\]{},:])|(?P<scalar>"(?:[^"\\]|\\.)*"|[^\s\[\]{},:"]+))')
 _PLAIN_BELOW = 1e21  # Go writes larger numbers with an exponent
 _SLASH = re.compile(r"(?<!\\)(?:\\\\)*\\/")
-_ESCAPED = {sign: f"\\u{ord(sign):04x}" for sign in "<>&\u2028\u2029"}
+_ESCAPED = {char: f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 
 
 class Scalar(str):
-    """A string, number or boolean as its JSON text."""
+    """A string, number or boolean, stored as its JSON text."""
 
     __slots__ = ()
 
@@ -29,18 +29,18 @@ class Scalar(str):
 _NULL = Scalar("null")
 
 
-class _MissingError(Exception):
-    """Why an operation does not fit."""
+class _OperationError(Exception):
+    """An operation that cannot be applied."""
 
 
 def read_operations(text: str, fallback: Any) -> list[Operation] | None:
-    """Return the operations of a text, or None where it is no JSON patch; `fallback` is the text's YAML value."""
+    """Parse a JSON patch, or return None if the text is not one. ``fallback`` is the text parsed as YAML."""
     try:
         json.loads(text)
     except ValueError:
-        value = _of_yaml(fallback)
+        value = _tree_from_yaml(fallback)
     else:
-        value = _read(text)
+        value = _parse_json(text)
     if value is None:
         return []
     if isinstance(value, list) and all(item is None or isinstance(item, dict) for item in value):
@@ -48,35 +48,35 @@ def read_operations(text: str, fallback: Any) -> list[Operation] | None:
     return None
 
 
-def _of_yaml(value: Any) -> Any:
-    """Return the tree of a patch in YAML, in which a null is a value of its own."""
+def _tree_from_yaml(value: Any) -> Any:
+    """Convert a patch written in YAML to a JSON tree. An explicit null in an operation is kept as a value."""
     if not isinstance(value, list):
-        return _of_value(value)
+        return _to_tree(value)
     return [
-        {str(key): _NULL if item is None else _of_value(item) for key, item in each.items()}
-        if isinstance(each, dict)
-        else _of_value(each)
-        for each in value
+        {str(key): _NULL if item is None else _to_tree(item) for key, item in operation.items()}
+        if isinstance(operation, dict)
+        else _to_tree(operation)
+        for operation in value
     ]
 
 
 def apply(document: Any, operations: list[Operation]) -> Any:
-    """Return a document with the operations applied; raise ConfigError for one that does not fit."""
-    result = _of_value(document)
+    """Return the patched document. Raises ConfigError for an operation that cannot be applied."""
+    result = _to_tree(document)
     for number, operation in enumerate(operations):
         try:
             result = _apply(result, operation)
-        except _MissingError as error:
-            shown = f"{_text(operation, 'op') or '(no op)'} {_text(operation, 'path') or '(no path)'}"
+        except _OperationError as error:
+            description = (
+                f"{_string_member(operation, 'op') or '(no op)'} {_string_member(operation, 'path') or '(no path)'}"
+            )
             detail = f": {error}" if str(error) else ""
-            raise ConfigError(
-                f"JSON patch operation {number} ({shown}) does not fit the configuration{detail}"
-            ) from None
-    return _value(result)
+            raise ConfigError(f"JSON patch operation {number} ({description}) cannot be applied{detail}") from None
+    return _from_tree(result)
 
 
-def _read(text: str) -> Any:
-    """Return the tree of a valid JSON text, its scalars as they are written."""
+def _parse_json(text: str) -> Any:
+    """Parse valid JSON into a tree that keeps the original text of each scalar."""
     open_lists: list[list[Any]] = [[]]
     for token in _TOKEN.finditer(text):
         sign, scalar = token["sign"], token["scalar"]
@@ -91,12 +91,12 @@ def _read(text: str) -> Any:
     return open_lists[0][0]
 
 
-def _of_value(value: Any) -> Any:
-    """Return the tree of a value, its scalars as Go writes them."""
+def _to_tree(value: Any) -> Any:
+    """Convert a value to a JSON tree, with scalars formatted as Go formats them."""
     if isinstance(value, dict):
-        return {str(key): _of_value(item) for key, item in value.items()}
+        return {str(key): _to_tree(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_of_value(item) for item in value]
+        return [_to_tree(item) for item in value]
     if value is None:
         return None
     if isinstance(value, Argument) and value.lower() in ("y", "yes", "on", "n", "no", "off"):
@@ -105,83 +105,85 @@ def _of_value(value: Any) -> Any:
         return Scalar(int(number))
     if isinstance(value, str):
         text = json.dumps(str(value), ensure_ascii=False)
-        return Scalar("".join(_ESCAPED.get(sign, sign) for sign in text))
+        return Scalar("".join(_ESCAPED.get(char, char) for char in text))
     if isinstance(value, float) and value.is_integer() and abs(value) < _PLAIN_BELOW:
         return Scalar(f"{value:.0f}")
     return Scalar(json.dumps(value))
 
 
-def _value(tree: Any) -> Any:
-    """Return the value of a tree."""
+def _from_tree(tree: Any) -> Any:
+    """Convert a JSON tree back to a plain value."""
     if isinstance(tree, dict):
-        return {key: _value(item) for key, item in tree.items()}
+        return {key: _from_tree(item) for key, item in tree.items()}
     if isinstance(tree, list):
-        return [_value(item) for item in tree]
+        return [_from_tree(item) for item in tree]
     if tree is None:
         return None
     if tree.startswith('"'):
         if _SLASH.search(tree):
-            raise ConfigError("JSON patch: a text has an escape that Talos cannot read: write / without a backslash")
+            raise ConfigError("JSON patch: a string has an escape that Talos cannot parse; write / without a backslash")
         return json.loads(tree)
     return implied(str(tree))[1]
 
 
-def _text(operation: Operation, key: str) -> str:
+def _string_member(operation: Operation, key: str) -> str:
     value = operation.get(key)
     return str(json.loads(value)) if isinstance(value, Scalar) and value.startswith('"') else ""
 
 
 def _apply(document: Any, operation: Operation) -> Any:
-    name = _text(operation, "op")
+    name = _string_member(operation, "op")
     if name in ("move", "copy"):
-        parent, key = _place(document, operation, "from")
+        parent, key = _resolve_pointer(document, operation, "from")
         value = _get(parent, key)
         if name == "move":
             _remove(parent, key)
-        _add(*_place(document, operation, "path"), _copied(value))
+        _add(*_resolve_pointer(document, operation, "path"), _copy_tree(value))
     elif name == "replace" and operation.get("path") == '""':
         if not isinstance(operation.get("value"), (dict, list)):
-            raise _MissingError("the whole can be replaced by a map or a list only")
-        return _copied(operation["value"])
+            raise _OperationError("the root can be replaced only by a map or a list")
+        return _copy_tree(operation["value"])
     elif name == "test" and operation.get("path") == '""':
         _test(document, operation.get("value"))
     elif name in ("add", "replace", "remove", "test"):
-        _change(name, *_place(document, operation, "path"), operation.get("value"))
+        _change(name, *_resolve_pointer(document, operation, "path"), operation.get("value"))
     else:
-        raise _MissingError("the operation is not known")
+        raise _OperationError("unknown operation")
     return document
 
 
 def _change(name: str, parent: Any, key: str, value: Any) -> None:
     if name == "add":
-        _add(parent, key, _copied(value))
+        _add(parent, key, _copy_tree(value))
     elif name == "remove":
         _remove(parent, key)
     elif name == "test":
         _test(_get(parent, key), value)
     else:
         _get(parent, key)
-        parent[_index(key, len(parent)) if isinstance(parent, list) else key] = _copied(value)
+        parent[_index(key, len(parent)) if isinstance(parent, list) else key] = _copy_tree(value)
 
 
-def _copied(tree: Any) -> Any:
+def _copy_tree(tree: Any) -> Any:
     if isinstance(tree, dict):
-        return {key: _copied(item) for key, item in tree.items()}
-    return [_copied(item) for item in tree] if isinstance(tree, list) else tree
+        return {key: _copy_tree(item) for key, item in tree.items()}
+    return [_copy_tree(item) for item in tree] if isinstance(tree, list) else tree
 
 
-def _place(document: Any, operation: Operation, name: str) -> tuple[Any, str]:
-    """Return what a pointer leads into, and its last part; what stands before the first slash does not count."""
+def _resolve_pointer(document: Any, operation: Operation, name: str) -> tuple[Any, str]:
+    """Resolve a pointer to its parent container and last segment. Anything before the first slash is ignored."""
     value = operation.get(name)
     if not (isinstance(value, Scalar) and value.startswith('"')):
-        raise _MissingError(f"{name} must be text")
+        raise _OperationError(f"{name} must be a string")
     _, *parts = (part.replace("~1", "/").replace("~0", "~") for part in json.loads(value).split("/"))
     if not parts:
-        raise _MissingError(f"{name} must start with /")
+        raise _OperationError(f"{name} must start with /")
     for part in parts[:-1]:
         document = _get(document, part)
         if not isinstance(document, (dict, list)):
-            raise _MissingError("the path leads through a value that is no map" if document is not None else "")
+            raise _OperationError(
+                "the path goes through a value that is not a map or a list" if document is not None else ""
+            )
     return document, parts[-1]
 
 
@@ -191,10 +193,10 @@ def _get(parent: Any, key: str) -> Any:
 
 def _index(key: str, length: int) -> int:
     if not re.fullmatch("[-+]?[0-9]+", key, re.ASCII):
-        raise _MissingError(f"{key} is no index of a list")
+        raise _OperationError(f"{key} is not a list index")
     index = int(key)
     if not -length <= index < length:
-        raise _MissingError(f"the list has no entry {key}")
+        raise _OperationError(f"the list has no entry {key}")
     return index + length if index < 0 else index
 
 
@@ -211,19 +213,19 @@ def _remove(parent: Any, key: str) -> None:
     elif key in parent:
         del parent[key]
     else:
-        raise _MissingError
+        raise _OperationError
 
 
-def _test(found: Any, wanted: Any) -> None:
-    if not _equal(found, wanted):
-        raise _MissingError("the value differs from what it tests for")
+def _test(actual: Any, expected: Any) -> None:
+    if not _is_equal(actual, expected):
+        raise _OperationError("the value differs from the expected one")
 
 
-def _equal(left: Any, right: Any) -> bool:
+def _is_equal(left: Any, right: Any) -> bool:
     if isinstance(left, list) and isinstance(right, list):
-        # Talos's library ends at an empty entry of a list.
-        alike = len(left) == len(right) and None not in left and None not in right
-        return alike and all(map(_equal, left, right))
+        # Talos's library fails on a null list item.
+        is_comparable = len(left) == len(right) and None not in left and None not in right
+        return is_comparable and all(map(_is_equal, left, right))
     if isinstance(left, dict) and isinstance(right, dict):
-        return left.keys() == right.keys() and all(_equal(item, right[key]) for key, item in left.items())
+        return left.keys() == right.keys() and all(_is_equal(item, right[key]) for key, item in left.items())
     return type(left) is type(right) and bool(left == right)

@@ -1,8 +1,8 @@
-"""kubelet's settings, a KubeletConfiguration, which Talos reads strictly before it starts kubelet."""
+"""The fields of KubeletConfiguration and their types. Talos decodes it strictly before it starts the kubelet."""
 
 from typing import Any
 
-_NAMES = {
+_NAMES_BY_TYPE = {
     "a number": """
         containerLogMaxFiles containerLogMaxWorkers eventBurst eventRecordQPS evictionMaxPodGracePeriod healthzPort
         imageGCHighThresholdPercent imageGCLowThresholdPercent iptablesDropBit iptablesMasqueradeBit kubeAPIBurst
@@ -14,40 +14,40 @@ _NAMES = {
         failCgroupV1 failSwapOn kernelMemcgNotification localStorageCapacityIsolation makeIPTablesUtilChains
         mergeDefaultEvictionSettings protectKernelDefaults registerNode rotateCertificates runOnce seccompDefault
         serializeImagePulls serverTLSBootstrap singleProcessOOMKill""",
-    "a text such as 30s": """
+    "a duration string such as 30s": """
         containerLogMonitorInterval cpuCFSQuotaPeriod cpuManagerReconcilePeriod evictionPressureTransitionPeriod
         fileCheckFrequency httpCheckFrequency imageMaximumGCAge imageMinimumGCAge nodeStatusReportFrequency
         nodeStatusUpdateFrequency runtimeRequestTimeout shutdownGracePeriod shutdownGracePeriodCriticalPods
         streamingConnectionIdleTimeout syncFrequency volumeStatsAggPeriod""",
-    "text": """
+    "a string": """
         address apiVersion cgroupDriver cgroupRoot clusterDomain configMapAndSecretChangeDetectionStrategy
         containerLogMaxSize containerRuntimeEndpoint contentType cpuManagerPolicy hairpinMode healthzBindAddress
         imagePullCredentialsVerificationPolicy imageServiceEndpoint kind kubeReservedCgroup kubeletCgroups
         memoryManagerPolicy memoryReservationPolicy podCIDR podLogsDir providerID reservedSystemCPUs resolvConf
         showHiddenMetricsForVersion staticPodPath staticPodURL systemCgroups systemReservedCgroup tlsCertFile
         tlsMinVersion tlsPrivateKeyFile topologyManagerPolicy topologyManagerScope volumePluginDir""",
-    "a map with values of text": """
+    "a map of strings": """
         cpuManagerPolicyOptions evictionHard evictionMinimumReclaim evictionSoft evictionSoftGracePeriod kubeReserved
         qosReserved systemReserved topologyManagerPolicyOptions""",
-    "what Kubernetes has there": """
+    "a list or a map": """
         allowedUnsafeSysctls authentication authorization clusterDNS crashLoopBackOff enforceNodeAllocatable
         featureGates logging memorySwap preloadedImagesVerificationAllowlist registerWithTaints reservedMemory
         shutdownGracePeriodByPodPriority staticPodURLHeader tlsCipherSuites tlsCurvePreferences tracing
         userNamespaces""",
 }
-SETTINGS = {name: wanted for wanted, names in _NAMES.items() for name in names.split()}
-"""What each setting must be, in Kubernetes 1.31 to 1.36."""
+SETTINGS = {name: expected for expected, names in _NAMES_BY_TYPE.items() for name in names.split()}
+"""The expected type of each setting in Kubernetes 1.31 to 1.36."""
 
 
-def fits(value: Any, wanted: str) -> bool:
-    """Tell whether a value is what its setting must be."""
-    match wanted:
+def fits(value: Any, expected: str) -> bool:
+    """Return whether a value has the expected type. Lists and nested objects are not checked."""
+    match expected:
         case "a number":
             return isinstance(value, int | float) and not isinstance(value, bool)
         case "true or false":
             return isinstance(value, bool)
-        case "text" | "a text such as 30s":
+        case "a string" | "a duration string such as 30s":
             return isinstance(value, str)
-        case "a map with values of text":
-            return isinstance(value, dict) and all(isinstance(each, str) for each in value.values())
+        case "a map of strings":
+            return isinstance(value, dict) and all(isinstance(item, str) for item in value.values())
     return True

@@ -1,6 +1,6 @@
-"""Config patches: strategic merge patches of one or more documents, and JSON patches.
+"""Parse and apply config patches: strategic merge patches with one or more documents, and JSON patches.
 
-A patch is read once and kept by its text, since the same patch goes to many nodes.
+Parsed patches are cached by their text, because many nodes use the same patch.
 """
 
 from dataclasses import dataclass, field
@@ -24,13 +24,13 @@ from talos_stacks.machinery.structure import Release, Struct, is_named
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import Node, compose, value_of
 
-_APART: Release = (1, 14, 0)
-"""Since then documents of a patch are merged one by one, and to delete one that is not there does nothing."""
+_SEQUENTIAL_MERGE_SINCE: Release = (1, 14, 0)
+"""From this release, a patch's documents are merged one at a time, and deleting an absent document is a no-op."""
 
 
 @dataclass(frozen=True)
 class Patch:
-    """What a patch does: documents to merge and deletions, in order, or the operations of a JSON patch."""
+    """A parsed patch: either documents and deletions in the order to apply them, or JSON patch operations."""
 
     steps: tuple[Document | Deletion, ...] = field(default=(), repr=False)
     operations: tuple[jsonpatch.Operation, ...] | None = field(default=None, repr=False)
@@ -38,22 +38,22 @@ class Patch:
 
 @lru_cache(maxsize=8192)
 def read_patch(text: str, release: Release, *, lenient: bool = False) -> Patch:
-    """Return a patch; raise ConfigError for what Talos's reader refuses, or a `lenient` one cannot do without."""
+    """Parse a patch. Raises ConfigError if Talos would reject it; ``lenient`` drops invalid keys and values instead."""
     if text.startswith("@") or not (any(c in text for c in "\n ") or text.startswith(("[", "{"))):
-        # The text itself may be secret, so it is not shown.
-        what = "a patch without a space or a newline" if text else "an empty patch"
-        raise ConfigError(f"{what} is taken for a file name, and there is no such file")
+        # The text may be a secret, so the message does not include it.
+        subject = "a patch without a space or a newline" if text else "an empty patch"
+        raise ConfigError(f"{subject} is treated as a file name, and there is no such file")
     try:
         nodes = compose(text)
-        return _strategic(nodes, release, lenient)
+        return _parse_strategic_patch(nodes, release, lenient)
     except ConfigError as error:
-        operations = _operations(text)
+        operations = _parse_json_patch(text)
         if operations is None:
             raise error from None
         return Patch(operations=tuple(operations))
 
 
-def _operations(text: str) -> list[jsonpatch.Operation] | None:
+def _parse_json_patch(text: str) -> list[jsonpatch.Operation] | None:
     try:
         nodes = compose(text)
         fallback = value_of(nodes[0]) if nodes else None
@@ -62,74 +62,82 @@ def _operations(text: str) -> list[jsonpatch.Operation] | None:
     return jsonpatch.read_operations(text, fallback)
 
 
-def _strategic(nodes: list[Node], release: Release, lenient: bool) -> Patch:
-    kept: list[Node] = []
+def _parse_strategic_patch(nodes: list[Node], release: Release, lenient: bool) -> Patch:
+    remaining: list[Node] = []
     deletions: list[tuple[int, Deletion]] = []
     for node in nodes:
-        found, emptied = take_deletions(node)
-        deletions.extend((len(kept), deletion) for deletion in found)
+        node_deletions, emptied = take_deletions(node)
+        deletions.extend((len(remaining), deletion) for deletion in node_deletions)
         if not (emptied or is_left_out(node)):
-            kept.append(node)
-    apart = release >= _APART
-    documents = read_documents(kept, release, lenient=lenient, repeated=apart)
-    if not apart:
+            remaining.append(node)
+    is_sequential = release >= _SEQUENTIAL_MERGE_SINCE
+    documents = read_documents(remaining, release, lenient=lenient, repeated=is_sequential)
+    if not is_sequential:
         check_together(documents)
     if not documents and not deletions:
-        raise ConfigError("the patch holds no document")
-    # A deletion goes before the document it stands in, and those of the v1alpha1 document before everything.
-    placed: list[tuple[int, int, Document | Deletion]] = [(at, 1, document) for at, document in enumerate(documents)]
-    placed.extend((at, 0, deletion) for at, deletion in deletions)
-    placed.sort(key=_place)
-    return Patch(tuple(step for _, _, step in placed))
+        raise ConfigError("the patch contains no document")
+    # A deletion is applied before the document that contains it. All v1alpha1 steps come first.
+    steps: list[tuple[int, int, Document | Deletion]] = [
+        (index, 1, document) for index, document in enumerate(documents)
+    ]
+    steps.extend((index, 0, deletion) for index, deletion in deletions)
+    steps.sort(key=_step_order)
+    return Patch(tuple(step for _, _, step in steps))
 
 
-def _place(step: tuple[int, int, Document | Deletion]) -> tuple[int, int, int]:
-    at, rank, what = step
-    return (0, rank, at) if what.kind == V1ALPHA1_KIND else (1, at, rank)
+def _step_order(step: tuple[int, int, Document | Deletion]) -> tuple[int, int, int]:
+    index, rank, action = step
+    return (0, rank, index) if action.kind == V1ALPHA1_KIND else (1, index, rank)
 
 
 def apply_patches(
     documents: list[Document], patches: list[Patch], release: Release, *, tolerant: bool = False
 ) -> list[Document]:
-    """Return the documents with the patches applied in order. The documents given are changed; patches are not.
+    """Apply patches in order and return the resulting documents. This modifies ``documents``, but not the patches.
 
-    A `tolerant` deletion does nothing where there is nothing to delete, which Talos refuses.
+    With ``tolerant``, a deletion that matches nothing is ignored. Talos rejects it.
     """
     for is_json, group in groupby(patches, key=lambda patch: patch.operations is not None):
         if is_json:
-            # Talos makes one of JSON patches that follow each other, and reads the result of the last.
-            documents = _json(documents, [each for patch in group for each in patch.operations or ()], release)
+            # Talos concatenates consecutive JSON patches, and decodes only the final result.
+            documents = _apply_json_patch(
+                documents, [operation for patch in group for operation in patch.operations or ()], release
+            )
         else:
             for patch in group:
-                documents = _merge(documents, patch, release, tolerant)
+                documents = _apply_strategic_patch(documents, patch, release, tolerant)
     return documents
 
 
-def _json(documents: list[Document], operations: list[jsonpatch.Operation], release: Release) -> list[Document]:
+def _apply_json_patch(
+    documents: list[Document], operations: list[jsonpatch.Operation], release: Release
+) -> list[Document]:
     if len(documents) != 1:
-        raise ConfigError("a JSON patch cannot change a configuration of several documents: write it as a merge patch")
+        raise ConfigError("a JSON patch cannot be applied to a multi-document config; use a strategic merge patch")
     changed = jsonpatch.apply(documents[0].written(release), operations)
     return read_documents(compose(emit.dump([changed])), release)
 
 
-def _merge(documents: list[Document], patch: Patch, release: Release, tolerant: bool) -> list[Document]:
+def _apply_strategic_patch(documents: list[Document], patch: Patch, release: Release, tolerant: bool) -> list[Document]:
     if any(document.uncopyable for document in documents):
         raise ConfigError(
-            "a date, or a map with keys that are no text, cannot stand before another patch: put it in quotes"
+            "cannot apply a patch after one with an unquoted date or a non-string map key; quote that value"
         )
-    known, documents = list(documents), list(documents)
+    targets, documents = list(documents), list(documents)
     for step in patch.steps:
-        target = next((document for document in reversed(known) if _is_for(step, document)), None)
+        target = next((document for document in reversed(targets) if _is_target(step, document)), None)
         if isinstance(step, Deletion):
             if target is None:
-                documents += [_leftover(step)] if release < _APART and not tolerant else []
-            elif _goes(step, target, release, tolerant):
-                known, documents = ([each for each in group if each is not target] for group in (known, documents))
+                documents += [_deletion_placeholder(step)] if release < _SEQUENTIAL_MERGE_SINCE and not tolerant else []
+            elif _apply_deletion(step, target, release, tolerant):
+                targets, documents = (
+                    [document for document in group if document is not target] for group in (targets, documents)
+                )
         elif target is None:
             documents.append(step.copy())
-            known += documents[-1:] if release >= _APART else []
+            targets += documents[-1:] if release >= _SEQUENTIAL_MERGE_SINCE else []
         elif target.leftover:
-            raise ConfigError(f"{step.title} was deleted by an earlier patch, when there was none")
+            raise ConfigError(f"{step.title} cannot be added: an earlier patch deleted it before it existed")
         else:
             merge(target.struct, target.values, step.values, release)
             target.uncopyable |= step.uncopyable
@@ -137,8 +145,8 @@ def _merge(documents: list[Document], patch: Patch, release: Release, tolerant: 
     return in_order(documents)
 
 
-def _goes(step: Deletion, target: Document, release: Release, tolerant: bool) -> bool:
-    """Delete from a document, and tell whether the whole of it goes."""
+def _apply_deletion(step: Deletion, target: Document, release: Release, tolerant: bool) -> bool:
+    """Apply a deletion, and return whether it deletes the whole document."""
     try:
         if target.leftover and step.path:
             raise nothing_at(step)
@@ -149,13 +157,13 @@ def _goes(step: Deletion, target: Document, release: Release, tolerant: bool) ->
         raise
 
 
-def _is_for(step: Document | Deletion, document: Document) -> bool:
-    """Tell whether a step is about a document: Talos compares apiVersion, kind and name."""
+def _is_target(step: Document | Deletion, document: Document) -> bool:
+    """Return whether a step targets a document. Talos compares apiVersion, kind and name."""
     if document.leftover:
         return document.leftover == _identity(step)
     if isinstance(step, Deletion) and step.kind != V1ALPHA1_KIND:
-        named = is_named(step.kind)
-        return document.id == step.id and step.api_version == V1ALPHA1_KIND and bool(step.name) == named
+        has_name = is_named(step.kind)
+        return document.id == step.id and step.api_version == V1ALPHA1_KIND and bool(step.name) == has_name
     return document.id == step.id
 
 
@@ -165,8 +173,8 @@ def _identity(step: Document | Deletion) -> tuple[str, ...]:
     return V1ALPHA1_KIND, step.kind, *((step.name,) if is_named(step.kind) else ())
 
 
-def _leftover(step: Deletion) -> Document:
-    """Return what a deletion leaves that finds no document; where it has a name, Talos cannot write that."""
+def _deletion_placeholder(step: Deletion) -> Document:
+    """Return Talos's placeholder for a deletion that matches no document. Talos cannot write a named one."""
     if step.path and step.kind == V1ALPHA1_KIND:
         message = f"$patch: delete finds no {'.'.join(step.path)} in the configuration"
         raise ConfigError(Problem(message, line=step.line))

@@ -1,4 +1,4 @@
-"""Making a cluster's secrets: CAs, keys and tokens of the kinds that Talos makes, and client certificates from them."""
+"""Generate cluster secrets (CAs, keys and tokens) of the same types as Talos, and issue certificates."""
 
 import base64
 import secrets
@@ -25,11 +25,11 @@ _RSA_BITS = 4096
 
 
 def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) -> Bundle:
-    """Return fresh secrets for a contract. The RSA key of the service account takes up to a few seconds."""
+    """Generate new secrets for a version contract. The service account's RSA key can take a few seconds."""
     moment = now or datetime.now(UTC)
-    old = not contract_of(talos_version).after(6)
+    is_legacy = not contract_of(talos_version).after(6)
     service_account: PrivateKey = (
-        ec.generate_private_key(ec.SECP256R1()) if old else rsa.generate_private_key(65537, _RSA_BITS)
+        ec.generate_private_key(ec.SECP256R1()) if is_legacy else rsa.generate_private_key(65537, _RSA_BITS)
     )
     return Bundle(
         cluster_id=base64.urlsafe_b64encode(secrets.token_bytes(32)).decode(),
@@ -46,36 +46,36 @@ def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) 
 
 
 def talos_authority(now: datetime) -> KeyPair:
-    """Return a new CA of the machines' own certificates."""
+    """Generate a Talos API CA."""
     return new_authority(ed25519.Ed25519PrivateKey.generate(), now, organization="talos")
 
 
 def kubernetes_authority(now: datetime) -> KeyPair:
-    """Return a new CA of Kubernetes."""
+    """Generate a Kubernetes CA."""
     return new_authority(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
 
 
 def new_token() -> str:
-    """Return a token of the form that bootstrap tokens have."""
+    """Generate a token in the bootstrap token format."""
     first, second = ("".join(secrets.choice(_LETTERS) for _ in range(length)) for length in (6, 16))
     return f"{first}.{second}"
 
 
 def named(organization: str = "", common_name: str = "") -> x509.Name:
-    """Return whose a certificate is."""
+    """Build a certificate subject."""
     parts = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, common_name))
     return x509.Name([x509.NameAttribute(oid, value) for oid, value in parts if value])
 
 
 def new_authority(key: PrivateKey, now: datetime, organization: str = "") -> KeyPair:
-    """Make a CA. Talos gives the aggregator's no name at all."""
+    """Create a self-signed CA. As in Talos, the aggregator CA has no organization and so an empty subject."""
     name = named(organization)
     builder = _builder(key, name, name, now, CA_LIFETIME)
-    builder = builder.add_extension(_usage(signs_certificates=True), critical=True)
+    builder = builder.add_extension(_key_usage(signs_certificates=True), critical=True)
     builder = builder.add_extension(x509.ExtendedKeyUsage([SERVER, CLIENT]), critical=False)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
     builder = builder.add_extension(x509.SubjectKeyIdentifier(secrets.token_bytes(20)), critical=False)
-    return KeyPair(_signed(builder, key), write_key(key))
+    return KeyPair(_sign(builder, key), write_key(key))
 
 
 def client_certificate(
@@ -85,43 +85,43 @@ def client_certificate(
     lifetime: timedelta = CLIENT_LIFETIME,
     now: datetime | None = None,
 ) -> KeyPair:
-    """Return a client certificate signed by a CA, with a key of the CA's type; raise ValueError for no CA."""
-    whose, key = named(organization, common_name), _same_kind(read_key(ca.key))
-    return issue(ca, key, whose, [CLIENT], now=now or datetime.now(UTC), lifetime=lifetime)
+    """Issue a client certificate with a new key of the CA's key type. Raises ValueError if the CA is invalid."""
+    subject, key = named(organization, common_name), _generate_key_like(read_key(ca.key))
+    return issue(ca, key, subject, [CLIENT], now=now or datetime.now(UTC), lifetime=lifetime)
 
 
 def issue(
     ca: KeyPair,
     key: PrivateKey,
-    whose: x509.Name,
+    subject: x509.Name,
     usages: Sequence[x509.ObjectIdentifier],
     *,
     now: datetime,
     lifetime: timedelta,
     hosts: Iterable[str] = (),
 ) -> KeyPair:
-    """Return a certificate of a key, for ``hosts`` if it is a server's; raise ValueError for no CA."""
+    """Issue a certificate for a key, with ``hosts`` as its SANs. Raises ValueError if the CA is invalid."""
     ca_key, issuer = read_key(ca.key), x509.load_pem_x509_certificate(ca.crt.encode())
-    builder = _builder(key, whose, issuer.subject, now, lifetime)
-    builder = builder.add_extension(_usage(signs_certificates=False), critical=True)
+    builder = _builder(key, subject, issuer.subject, now, lifetime)
+    builder = builder.add_extension(_key_usage(signs_certificates=False), critical=True)
     builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-    if names := [_host(host) for host in hosts]:
+    if names := [_subject_alt_name(host) for host in hosts]:
         builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-    with suppress(x509.ExtensionNotFound):  # a CA that kubeadm made years ago has no identifier
+    with suppress(x509.ExtensionNotFound):  # CAs from old kubeadm releases have no subject key identifier
         identifier = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
         authority = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
         builder = builder.add_extension(authority, critical=False)
-    return KeyPair(_signed(builder, ca_key), write_key(key))
+    return KeyPair(_sign(builder, ca_key), write_key(key))
 
 
-def _host(host: str) -> x509.GeneralName:
+def _subject_alt_name(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ip_address(host))
     except ValueError:
         return x509.DNSName(host)
 
 
-def _same_kind(key: PrivateKey) -> PrivateKey:
+def _generate_key_like(key: PrivateKey) -> PrivateKey:
     if isinstance(key, ed25519.Ed25519PrivateKey):
         return ed25519.Ed25519PrivateKey.generate()
     if isinstance(key, rsa.RSAPrivateKey):
@@ -143,7 +143,7 @@ def _builder(
     )
 
 
-def _usage(signs_certificates: bool) -> x509.KeyUsage:
+def _key_usage(signs_certificates: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=True,
         key_cert_sign=signs_certificates,
@@ -157,6 +157,6 @@ def _usage(signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def _signed(builder: x509.CertificateBuilder, key: PrivateKey) -> str:
+def _sign(builder: x509.CertificateBuilder, key: PrivateKey) -> str:
     algorithm = None if isinstance(key, ed25519.Ed25519PrivateKey) else hashes.SHA256()
     return builder.sign(key, algorithm).public_bytes(Encoding.PEM).decode()

@@ -1,4 +1,4 @@
-"""What Talos's library has against a text: a sentence of its own, and the place that it is about."""
+"""A config error or warning, with its location."""
 
 from dataclasses import dataclass, replace
 
@@ -7,26 +7,26 @@ from talos_stacks.findings import Path
 
 @dataclass(frozen=True)
 class Problem:
-    """One thing that Talos refuses or warns of. It knows of no file and no cure: who asked makes a finding of it."""
+    """A reason why Talos would reject a config or warn about it. Callers add a file and a hint to make a finding."""
 
     message: str
-    """A sentence, with the path and the value in it where that helps."""
+    """The message, which includes the path and the value where they help."""
     path: Path = ()
-    """The place in the document."""
+    """The path within the document."""
     line: int | None = None
-    """Of the text, from 1."""
+    """The line in the input, starting at 1."""
     document: str = ""
-    """The title of the document that it is about, empty for the one with machine and cluster."""
+    """The title of the document. Empty for the v1alpha1 document."""
     value: str = ""
-    """The value that the sentence quotes."""
+    """The value that the message quotes."""
     context: tuple[str, ...] = ()
-    """What was being read or made, the widest first."""
+    """What was being parsed or generated, outermost first."""
 
     def __str__(self) -> str:
-        """``config_patches[0]: v1alpha1 document: line 3: machine.hostname is not a key that Talos knows``."""
+        """Return a line such as ``patch 0: v1alpha1 document: line 3: machine.hostname is an unknown key``."""
         line = () if self.line is None else (f"line {self.line}",)
         return ": ".join((*self.context, *line, self.message))
 
     def under(self, context: str, document: str = "") -> "Problem":
-        """Return the same problem of something that was part of something else."""
+        """Return a copy with an outer context added and, if given, a document title."""
         return replace(self, context=(context, *self.context), document=document or self.document)

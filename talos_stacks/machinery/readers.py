@@ -1,4 +1,4 @@
-"""How each kind of scalar is read; every function raises ValueError with what was wanted."""
+"""Parsers for each scalar type. On invalid input, they raise ValueError with a description of the expected value."""
 
 import base64
 import binascii
@@ -19,20 +19,20 @@ _FALSE = frozenset(("n", "N", "no", "No", "NO", "off", "Off", "OFF"))
 
 
 def read_string(node: ScalarNode) -> str:
-    """Take any scalar as text."""
+    """Parse any scalar as a string."""
     return text_of(node)
 
 
 def read_argument(node: ScalarNode) -> str:
-    """Take any text that can be written again."""
+    """Parse an extraArgs value, which must be valid UTF-8 so that it can be serialized again."""
     text = text_of(node)
     if not text.isprintable() and re.search(r"[\ud800-\udfff]", text):
-        raise ValueError("text in UTF-8")
+        raise ValueError("valid UTF-8")
     return text
 
 
 def read_bool(node: ScalarNode) -> bool:
-    """Take true and false, and YAML 1.1's words for them."""
+    """Parse true or false, or one of their YAML 1.1 synonyms."""
     value = plain(node)
     if isinstance(value, bool):
         return value
@@ -44,21 +44,21 @@ def read_bool(node: ScalarNode) -> bool:
 
 
 def read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
-    """Return the reader of whole numbers in a range."""
+    """Return a parser for integers in an inclusive range."""
 
     def read(node: ScalarNode) -> int:
         value = plain(node)
         if isinstance(value, float) and value.is_integer():
             value = int(value)
         if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
-            raise ValueError(f"a whole number from {low} to {high}")
+            raise ValueError(f"an integer from {low} to {high}")
         return value
 
     return read
 
 
 def read_duration(node: ScalarNode) -> str:
-    """Take a duration, written as Go writes it; nothing for none."""
+    """Parse a duration and normalize it to Go's format. A zero duration becomes an empty string."""
     value = plain(node)
     if type(value) is int and value == 0:
         return ""
@@ -69,7 +69,7 @@ def read_duration(node: ScalarNode) -> str:
 
 
 def read_bytes(node: ScalarNode) -> str:
-    """Take a size in bytes, perhaps negative."""
+    """Parse a size in bytes, which may be negative."""
     text = text_of(node)
     if text:
         bytes_of(text.removeprefix("-"))
@@ -77,7 +77,7 @@ def read_bytes(node: ScalarNode) -> str:
 
 
 def read_old_bytes(node: ScalarNode) -> str:
-    """Take a size in bytes, as before Talos 1.13."""
+    """Parse a size in bytes as Talos did before 1.13, without negative values."""
     text = text_of(node)
     if text:
         bytes_of(text)
@@ -85,26 +85,26 @@ def read_old_bytes(node: ScalarNode) -> str:
 
 
 def read_old_size(node: ScalarNode) -> str:
-    """Take a size in bytes or a share in percent, as before Talos 1.13."""
+    """Parse a size in bytes or a percentage as Talos did before 1.13, without negative values."""
     text = read_size(node)
     if text.startswith("-") and not ("%" in text and float(text[:-1]) == 0):
-        raise ValueError("a size such as 50GiB, or a share such as 80%")
+        raise ValueError("a size such as 50GiB, or a percentage such as 80%")
     return text
 
 
 def read_size(node: ScalarNode) -> str:
-    """Take a size in bytes or a share in percent."""
+    """Parse a size in bytes or a percentage."""
     text = text_of(node)
     if "%" not in text:
         return read_bytes(node)
     number = text.removeprefix("-").removesuffix("%")
     if text.endswith("%") and _NUMBER.fullmatch(number) and 0 <= float(number) <= 100:
         return text
-    raise ValueError("a size such as 50GiB, or a share such as 80%")
+    raise ValueError("a size such as 50GiB, or a percentage such as 80%")
 
 
 def read_disk_size(node: ScalarNode) -> int | str:
-    """Take a size and return the form Talos writes: `100 GB`, or bytes where that would round."""
+    """Parse a size into the form that Talos writes: "100 GB", or a byte count if that form would round."""
     size = bytes_of(text_of(node))
     for unit, factor in (("EB", 10**18), ("PB", 10**15), ("TB", 10**12), ("GB", 10**9), ("MB", 10**6), ("kB", 1000)):
         if size >= factor:
@@ -115,19 +115,19 @@ def read_disk_size(node: ScalarNode) -> int | str:
 
 
 def read_disk_condition(node: ScalarNode) -> str:
-    """Take a size with a comparison before it, such as `>= 100GB`."""
+    """Parse a size with an optional comparison operator, such as ">= 100GB"."""
     text = text_of(node).strip()
     bytes_of(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
     return text
 
 
 def read_mode(node: ScalarNode) -> int:
-    """Take the permissions of a file."""
+    """Parse file permissions."""
     return read_integer(0, 2**32 - 1)(node)
 
 
 def read_base64(node: ScalarNode) -> str:
-    """Take base64, written again without line breaks."""
+    """Parse base64 and normalize it to a single line."""
     text = re.sub(r"[\r\n]", "", text_of(node))
     try:
         return base64.b64encode(base64.b64decode(text, validate=True)).decode()
@@ -136,7 +136,7 @@ def read_base64(node: ScalarNode) -> str:
 
 
 def read_address(node: ScalarNode) -> str:
-    """Take an IP address, in its shortest form."""
+    """Parse an IP address and normalize it to its shortest form."""
     text = text_of(node)
     if not text:
         return ""
@@ -147,7 +147,7 @@ def read_address(node: ScalarNode) -> str:
 
 
 def read_prefix(node: ScalarNode) -> str:
-    """Take an IP address with a prefix length."""
+    """Parse an IP address with a prefix length."""
     text = text_of(node)
     if not text:
         return ""
@@ -161,7 +161,7 @@ def read_prefix(node: ScalarNode) -> str:
 
 
 def read_address_port(node: ScalarNode) -> str:
-    """Take an IP address with a port."""
+    """Parse an IP address with a port."""
     text = text_of(node)
     if not text:
         return ""
@@ -177,7 +177,7 @@ def read_address_port(node: ScalarNode) -> str:
 
 
 def read_hardware_address(node: ScalarNode) -> str:
-    """Take hexadecimal bytes with or without colons."""
+    """Parse hexadecimal bytes, with or without colons."""
     digits = text_of(node).replace(":", "").lower()
     if len(digits) % 2 or not re.fullmatch("[0-9a-f]*", digits):
         raise ValueError("a hardware address")
@@ -185,7 +185,7 @@ def read_hardware_address(node: ScalarNode) -> str:
 
 
 def read_port_range(node: ScalarNode) -> int | str:
-    """Take a port or a range of them."""
+    """Parse a port or a port range."""
     with suppress(ValueError):
         return read_integer(0, 65535)(node)
     low, dash, high = text_of(node).partition("-")
@@ -195,10 +195,10 @@ def read_port_range(node: ScalarNode) -> int | str:
 
 
 def read_url(node: ScalarNode) -> str:
-    """Take what Go takes for a URL."""
+    """Parse a URL as Go does."""
     return go_url(text_of(node)).text
 
 
 def read_octal(value: Any) -> Any:
-    """Return permissions as they are written."""
+    """Format file permissions in octal."""
     return Verbatim(f"0o{value:o}")

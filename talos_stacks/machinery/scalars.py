@@ -1,4 +1,4 @@
-"""The scalars of a machine configuration: what each accepts, its zero value, and how it is written back."""
+"""The scalar types of a machine config, each with its parser, zero value and serialization."""
 
 import re
 from collections.abc import Callable
@@ -32,10 +32,14 @@ from talos_stacks.machinery.yaml.load import ScalarNode, text_of
 
 @dataclass(frozen=True)
 class Kind:
-    """One kind of scalar.
+    """A scalar type.
 
-    `read` raises ValueError with what was wanted. With `always` a patch sets it even when it leaves it out. One read
-    `as_text` cannot be an alias in Talos 1.13.
+    Attributes:
+        read: Parses a node. Raises ValueError with a description of the expected value.
+        zero: The value of an unset field.
+        written: Converts a value for serialization, if that is needed.
+        always: Whether a patch overwrites the value even if the patch omits it.
+        as_text: Whether Go decodes the value from text, in which case Talos 1.13 does not accept an alias for it.
     """
 
     read: Callable[[ScalarNode], Any]
@@ -45,27 +49,27 @@ class Kind:
     as_text: bool = True
 
 
-def _words(words: list[str]) -> Kind:
-    """Return the kind that takes one of some words, the first of which stands for an absent value."""
-    known = {word.lower(): word for word in words if not word.endswith("(0)")}  # so is the first called without a word
+def _enum(names: list[str]) -> Kind:
+    """Return an enum type. The first name is the zero value."""
+    valid = {name.lower(): name for name in names if not name.endswith("(0)")}  # Go's name for an unnamed zero value
 
     def read(node: ScalarNode) -> str:
-        found = known.get(text_of(node).lower())
-        if found is None:
-            raise ValueError("one of " + ", ".join(list(known.values())[:8]))
-        return found
+        choice = valid.get(text_of(node).lower())
+        if choice is None:
+            raise ValueError("one of " + ", ".join(list(valid.values())[:8]))
+        return choice
 
-    return Kind(read, words[0])
+    return Kind(read, names[0])
 
 
-def _failover_mac(node: ScalarNode) -> str:
-    """Old configurations say it with a number."""
-    words = ("none", "active", "follow")
+def _read_failover_mac(node: ScalarNode) -> str:
+    """Parse a bond's failOverMac mode, which old configs give as a number."""
+    names = ("none", "active", "follow")
     text = text_of(node) or "none"
-    if re.fullmatch("[-+]?[0-9]+", text) and 0 <= int(text) < len(words):
-        return words[int(text)]
-    if text not in words:
-        raise ValueError("one of " + ", ".join(words))
+    if re.fullmatch("[-+]?[0-9]+", text) and 0 <= int(text) < len(names):
+        return names[int(text)]
+    if text not in names:
+        raise ValueError("one of " + ", ".join(names))
     return text
 
 
@@ -93,16 +97,16 @@ KINDS: dict[str, Kind] = {
     "ports": Kind(read_port_range, 0, as_text=False),
     "url": Kind(read_url, as_text=False),
     "arg": Kind(read_argument, as_text=False),
-    "failovermac": Kind(_failover_mac, "none"),
-    "routingtable": _words(["unspec", *map(str, range(1, 253)), "default", "main", "local"]),
+    "failovermac": Kind(_read_failover_mac, "none"),
+    "routingtable": _enum(["unspec", *map(str, range(1, 253)), "default", "main", "local"]),
 }
 
 
 def is_scalar(name: str) -> bool:
-    """Tell whether the tables mean a scalar by a name."""
+    """Return whether a type name in the structure tables is a scalar type."""
     return name in KINDS or name.startswith("(")
 
 
 def kind_of(name: str) -> Kind:
-    """Return the kind of a name: `(none|xfs)` takes one of those words, the first is that of an absent value."""
-    return KINDS.get(name) or _words(name[1:-1].split("|"))
+    """Return the scalar type for a name. ``(none|xfs)`` is an enum whose first name is the zero value."""
+    return KINDS.get(name) or _enum(name[1:-1].split("|"))

@@ -1,7 +1,7 @@
-"""The secrets of a cluster, hidden in every printed form, in all the forms in which they are kept.
+"""The cluster secrets bundle and its serialized forms. Secret values never appear in ``repr()``.
 
-They are a tree of texts with the same places everywhere. Only the spelling of the keys differs: a secrets.yaml of
-talosctl has `certs.k8saggregator.crt`, the Talos provider's properties have `certs.k8sAggregator.cert`.
+All forms are the same tree of strings, and differ only in how the keys are spelled. A talosctl secrets.yaml has
+``certs.k8saggregator.crt``, where the Talos provider's properties have ``certs.k8sAggregator.cert``.
 """
 
 import base64
@@ -20,7 +20,7 @@ from talos_stacks.machinery.yaml.load import load
 
 @dataclass(frozen=True)
 class KeyPair:
-    """A certificate and its private key, both PEM text; `crt` is empty for a key alone."""
+    """A certificate and its private key in PEM format. ``crt`` is empty for a key without a certificate."""
 
     crt: str = field(repr=False)
     key: str = field(repr=False)
@@ -28,7 +28,7 @@ class KeyPair:
 
 @dataclass(frozen=True)
 class Bundle:
-    """Everything secret of a cluster. Certificates are CAs; the key types are Talos's own."""
+    """All secrets of a cluster. The certificates are CAs, with the key types that Talos uses."""
 
     cluster_id: str
     cluster_secret: str = field(repr=False)
@@ -51,7 +51,7 @@ TEXTS: Mapping[str, tuple[str, str]] = {
     "aescbc_encryption_secret": ("secrets", "aescbcencryptionsecret"),
     "trustd_token": ("trustdinfo", "token"),
 }
-"""Where a secrets.yaml has each text of a bundle."""
+"""The secrets.yaml path of each string field of a bundle."""
 OPTIONAL = frozenset({"secretbox_encryption_secret", "aescbc_encryption_secret"})
 PAIRS: Mapping[str, str] = {
     "etcd": "etcd",
@@ -60,7 +60,7 @@ PAIRS: Mapping[str, str] = {
     "k8s_service_account": "k8sserviceaccount",
     "os": "os",
 }
-"""The name that each pair of a bundle has under `certs` in a secrets.yaml."""
+"""The name of each key pair under ``certs`` in secrets.yaml."""
 KEY_ALONE = "k8s_service_account"
 _PROPERTIES = {
     "bootstraptoken": "bootstrapToken",
@@ -70,11 +70,11 @@ _PROPERTIES = {
     "k8sserviceaccount": "k8sServiceaccount",
     "crt": "cert",
 }
-"""The provider's spelling of the keys where it is another one."""
+"""The keys that the provider spells differently from secrets.yaml."""
 
 
 def read_secrets_yaml(text: str) -> Bundle:
-    """Return the bundle in a file of `talosctl gen secrets`; raise ConfigError with every problem."""
+    """Parse the output of ``talosctl gen secrets``. Raises ConfigError with every problem."""
     document = secrets_document(text)
     problems: list[Problem] = []
     bundle = read_tree(document, problems)
@@ -85,7 +85,7 @@ def read_secrets_yaml(text: str) -> Bundle:
         if pair.crt and (problem := certificate_problem(pair.crt)):
             problems.append(Problem(f"certs.{name}.crt {problem}", ("certs", name, "crt")))
     if bool(bundle.secretbox_encryption_secret) == bool(bundle.aescbc_encryption_secret):
-        message = "exactly one of secrets.secretboxencryptionsecret and secrets.aescbcencryptionsecret is needed"
+        message = "exactly one of secrets.secretboxencryptionsecret and secrets.aescbcencryptionsecret is required"
         problems.append(Problem(message))
     if problems:
         raise ConfigError(*problems)
@@ -93,21 +93,21 @@ def read_secrets_yaml(text: str) -> Bundle:
 
 
 def secrets_document(text: str) -> dict[str, Any]:
-    """Return the one map of a secrets.yaml; raise ConfigError where it is none."""
+    """Return the top-level map of a secrets.yaml. Raises ConfigError if the text is not a secrets file."""
     documents = load(text)
     document = documents[0] if len(documents) == 1 and isinstance(documents[0], dict) else {}
     if not {"secrets", "trustdinfo", "certs", "sops"} & document.keys():
-        raise ConfigError("holds no machine secrets: they are one map with cluster, secrets, trustdinfo and certs")
+        raise ConfigError("contains no machine secrets: expected a map with cluster, secrets, trustdinfo and certs")
     return document
 
 
 def write_secrets_yaml(bundle: Bundle) -> str:
-    """Return the bundle as a file of `talosctl gen secrets`."""
-    return dump([_tree(bundle)])
+    """Serialize a bundle in the format of ``talosctl gen secrets``."""
+    return dump([_to_tree(bundle)])
 
 
 def from_properties(properties: Mapping[str, Any]) -> Bundle:
-    """Return the bundle in `machineSecrets` of the provider, in its spelling or the SDK's; raise ConfigError."""
+    """Parse the provider's ``machineSecrets``, in camelCase or in the SDK's snake_case. Raises ConfigError."""
     problems: list[Problem] = []
     bundle = read_tree(normalised(properties), problems)
     if problems:
@@ -116,28 +116,28 @@ def from_properties(properties: Mapping[str, Any]) -> Bundle:
 
 
 def to_properties(bundle: Bundle) -> dict[str, Any]:
-    """Return the `machineSecrets` of the provider."""
-    renamed: dict[str, Any] = _renamed(_tree(bundle))
-    return renamed
+    """Convert a bundle to the provider's ``machineSecrets``."""
+    properties: dict[str, Any] = _to_provider_keys(_to_tree(bundle))
+    return properties
 
 
 def read_tree(document: Mapping[str, Any], problems: list[Problem]) -> Bundle:
-    """Return what a tree holds; what is missing or no text in it is empty, and in ``problems``."""
+    """Convert a tree to a bundle. Missing and non-string values become empty and are added to ``problems``."""
     values: dict[str, Any] = {}
     for attribute, (section, key) in TEXTS.items():
-        values[attribute] = _text(document, (section, key), problems, optional=attribute in OPTIONAL)
+        values[attribute] = _read_string(document, (section, key), problems, optional=attribute in OPTIONAL)
     for attribute, name in PAIRS.items():
-        crt = "" if attribute == KEY_ALONE else _pem(document, ("certs", name, "crt"), problems)
-        values[attribute] = KeyPair(crt, _pem(document, ("certs", name, "key"), problems))
+        crt = "" if attribute == KEY_ALONE else _read_pem(document, ("certs", name, "crt"), problems)
+        values[attribute] = KeyPair(crt, _read_pem(document, ("certs", name, "key"), problems))
     return Bundle(**values)
 
 
 def encoded(pem: str) -> str:
-    """Return a PEM text as configurations, secrets.yaml and the provider carry it: base64."""
+    """Encode PEM text in base64, as machine configs, secrets.yaml and the provider store it."""
     return base64.b64encode(pem.encode()).decode()
 
 
-def _tree(bundle: Bundle) -> dict[str, Any]:
+def _to_tree(bundle: Bundle) -> dict[str, Any]:
     tree: dict[str, Any] = {}
     for attribute, (section, key) in TEXTS.items():
         if value := getattr(bundle, attribute):
@@ -149,34 +149,38 @@ def _tree(bundle: Bundle) -> dict[str, Any]:
     return tree
 
 
-def _renamed(tree: Any) -> Any:
-    return {_PROPERTIES.get(key, key): _renamed(item) for key, item in tree.items()} if isinstance(tree, dict) else tree
+def _to_provider_keys(tree: Any) -> Any:
+    return (
+        {_PROPERTIES.get(key, key): _to_provider_keys(item) for key, item in tree.items()}
+        if isinstance(tree, dict)
+        else tree
+    )
 
 
 def normalised(tree: Any) -> Any:
-    """Return a tree with the keys of a secrets.yaml: those of `bootstrapToken` and `bootstrap_token` are alike."""
+    """Convert keys such as ``bootstrapToken`` and ``bootstrap_token`` to their secrets.yaml spelling."""
     if not isinstance(tree, Mapping):
         return tree
     plain = {key.replace("_", "").lower(): normalised(item) for key, item in tree.items()}
     return {"crt" if key == "cert" else key: item for key, item in plain.items()}
 
 
-def _text(document: Any, path: tuple[str, ...], problems: list[Problem], *, optional: bool = False) -> str:
+def _read_string(document: Any, path: tuple[str, ...], problems: list[Problem], *, optional: bool = False) -> str:
     value = get(document, *path)
     if isinstance(value, str) and value:
         return value
-    where = ".".join(path)
+    location = ".".join(path)
     if value not in (None, ""):
-        problems.append(Problem(f"{where} must be text in quotes", path))
+        problems.append(Problem(f"{location} must be a quoted string", path))
     elif not optional:
-        problems.append(Problem(f"{where} is missing", path))
+        problems.append(Problem(f"{location} is missing", path))
     return ""
 
 
-def _pem(document: Any, path: tuple[str, ...], problems: list[Problem]) -> str:
-    value = _text(document, path, problems)
+def _read_pem(document: Any, path: tuple[str, ...], problems: list[Problem]) -> str:
+    value = _read_string(document, path, problems)
     try:
         return base64.b64decode("".join(value.split()), validate=True).decode("ascii")
     except (binascii.Error, ValueError):
-        problems.append(Problem(f"{'.'.join(path)} is not base64 of PEM text", path))
+        problems.append(Problem(f"{'.'.join(path)} is not base64-encoded PEM", path))
         return ""

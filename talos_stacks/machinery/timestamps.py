@@ -1,4 +1,4 @@
-"""Dates as Talos's reader takes them where anything may stand, and as it writes them: with a time of day and zone."""
+"""Parse YAML timestamps in free-form maps as Talos does, and format them with a time and a zone."""
 
 import re
 from calendar import monthrange
@@ -6,15 +6,15 @@ from calendar import monthrange
 _DATE = r"(\d{4})-(\d{1,2})-(\d{1,2})"
 _TIME = r"(\d{1,2}):(\d{1,2}):(\d{1,2})(?:[.,](\d+))?"
 _STAMP = re.compile(rf"{_DATE}(?:[Tt]{_TIME}(Z|[-+]\d{{2}}:\d{{2}})| +{_TIME})?", re.ASCII)
-_LEAP_YEAR = 4  # in place of the year 0, which Talos's reader knows
+_LEAP_YEAR = 4  # substitutes for the year 0, which Go supports and Python does not
 
 
 def timestamp(text: str) -> str | None:
-    """Return a date or a time as Talos writes it again, or None for what it takes for text."""
-    found = _STAMP.fullmatch(text)
-    if found is None:
+    """Return a date or time as Talos would serialize it, or None if Talos treats the text as a string."""
+    match = _STAMP.fullmatch(text)
+    if match is None:
         return None
-    year, month, day, *times = found.groups()
+    year, month, day, *times = match.groups()
     hour, minute, second, fraction = times[:4] if times[0] is not None else times[5:]
     zone = times[4] or "Z"
     if not (1 <= int(month) <= 12 and 1 <= int(day) <= monthrange(int(year) or _LEAP_YEAR, int(month))[1]):

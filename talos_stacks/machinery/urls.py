@@ -1,25 +1,25 @@
-"""URLs as Go's net/url reads them and writes them again, which is what Talos does with every URL."""
+"""Parse and format URLs like Go's net/url, which Talos uses to normalize every URL."""
 
 import re
 from dataclasses import dataclass, fields
 from ipaddress import IPv6Address
 from urllib.parse import quote, unquote
 
-# What each part holds unescaped beside letters, digits and `-_.~`.
+# The characters that each part leaves unescaped, in addition to letters, digits and `-_.~`.
 _PATH = "$&+,/:;=@"
 _FRAGMENT = "$&+,/:;=?@!()*"
 _USER = "$&+,;="
 _HOST = "!$&'()*+,;=:[]<>\""
-# What may stand unescaped in a text that is kept as it was.
-_KEPT = "!$&'()*+,;=:@[]%"
+# The characters that may be unescaped in a part whose original escaping is preserved.
+_VALID_IN_RAW = "!$&'()*+,;=:@[]%"
 _ESCAPED = re.compile("%[0-9A-Fa-f]{2}")
 
 
 @dataclass(frozen=True)
 class Url:
-    """The parts of a URL, unescaped, but for the user with its `@`.
+    """The parts of a URL. All are unescaped except ``user``, which also includes its ``@``.
 
-    `raw_path` and `raw_fragment` are as they were, where that is another escaping than Go's.
+    ``raw_path`` and ``raw_fragment`` hold the original text if it is escaped differently from Go's default.
     """
 
     scheme: str = ""
@@ -31,25 +31,25 @@ class Url:
     query: str = ""
     raw_path: str = ""
     raw_fragment: str = ""
-    asks: bool = False
-    """Whether a `?` stands at the end with nothing behind it."""
-    hostless: bool = False
-    """Whether there are no `//` for a host."""
+    force_query: bool = False
+    """Whether the URL ends with ``?`` and an empty query."""
+    omit_host: bool = False
+    """Whether the ``//`` before the host is omitted."""
 
     @property
     def text(self) -> str:
-        """The URL written again."""
+        """The URL formatted as Go formats it."""
         before = f"{self.scheme}:" if self.scheme else ""
-        mark = "?" if self.asks or self.query else ""
+        mark = "?" if self.force_query or self.query else ""
         after = (
-            mark + self.query + (f"#{_escaped(self.fragment, self.raw_fragment, _FRAGMENT)}" if self.fragment else "")
+            mark + self.query + (f"#{_escape(self.fragment, self.raw_fragment, _FRAGMENT)}" if self.fragment else "")
         )
         if self.opaque:
             return before + self.opaque + after
-        authority = self.user + _quoted(self.host, _HOST)
-        if authority or (self.scheme and not self.hostless and self.path):
+        authority = self.user + _quote(self.host, _HOST)
+        if authority or (self.scheme and not self.omit_host and self.path):
             before += f"//{authority}"
-        path = "*" if self.path == "*" else _escaped(self.path, self.raw_path, _PATH)
+        path = "*" if self.path == "*" else _escape(self.path, self.raw_path, _PATH)
         if self.host and path and not path.startswith("/"):
             path = f"/{path}"
         elif not before and ":" in path.partition("/")[0]:
@@ -64,18 +64,18 @@ class Url:
 
     @property
     def port(self) -> str:
-        """The port, or nothing."""
+        """The port, or an empty string."""
         match = re.search(r":([0-9]*)\Z", self.host)
         return match[1] if match else ""
 
     def merged(self, other: "Url") -> "Url":
-        """Return this with every part that the other one says."""
-        texts = {each.name: getattr(other, each.name) or getattr(self, each.name) for each in fields(self)}
-        return Url(**texts | {"asks": other.asks, "hostless": other.hostless})
+        """Return a copy in which every part that ``other`` sets is overridden."""
+        parts = {part.name: getattr(other, part.name) or getattr(self, part.name) for part in fields(self)}
+        return Url(**parts | {"force_query": other.force_query, "omit_host": other.omit_host})
 
 
 def go_url(text: str) -> Url:
-    """Return the parts of a URL; raise ValueError where Go would not parse it."""
+    """Parse a URL. Raises ValueError if Go would reject it."""
     rest, _, fragment = text.partition("#")
     if re.search(r"[\x00-\x1f\x7f]", rest):
         raise ValueError("a URL without control characters")
@@ -84,10 +84,10 @@ def go_url(text: str) -> Url:
         scheme, rest = match[1].lower(), rest[match.end() :]
     elif rest.startswith(":"):
         raise ValueError("a URL with a scheme")
-    asks = rest.endswith("?") and rest.count("?") == 1
+    force_query = rest.endswith("?") and rest.count("?") == 1
     rest, _, query = rest.partition("?")
     opaque = user = host = ""
-    hostless = False
+    omit_host = False
     if scheme and not rest.startswith("/"):
         opaque, rest = rest, ""
     elif not rest.startswith("/") and ":" in rest.partition("/")[0]:
@@ -95,45 +95,45 @@ def go_url(text: str) -> Url:
     elif rest.startswith("//") and (scheme or not rest.startswith("///")):
         authority, slash, path = rest[2:].partition("/")
         before, at, host = authority.rpartition("@")
-        user, host, rest = _user(before) + at, _host(scheme, host), slash + path
+        user, host, rest = _parse_user(before) + at, _parse_host(scheme, host), slash + path
     else:
-        hostless = bool(scheme)
-    path, raw_path = _unescaped(rest), _raw(rest, _PATH)
-    fragment, raw_fragment = _unescaped(fragment), _raw(fragment, _FRAGMENT)
-    return Url(scheme, opaque, user, host, path, fragment, query, raw_path, raw_fragment, asks, hostless)
+        omit_host = bool(scheme)
+    path, raw_path = _unescape(rest), _raw(rest, _PATH)
+    fragment, raw_fragment = _unescape(fragment), _raw(fragment, _FRAGMENT)
+    return Url(scheme, opaque, user, host, path, fragment, query, raw_path, raw_fragment, force_query, omit_host)
 
 
-def _quoted(text: str, safe: str) -> str:
+def _quote(text: str, safe: str) -> str:
     return quote(text, safe, errors="surrogateescape")
 
 
-def _unescaped(text: str) -> str:
+def _unescape(text: str) -> str:
     if "%" in _ESCAPED.sub("", text):
-        raise ValueError("a URL with whole percent escapes")
+        raise ValueError("a URL with valid percent escapes")
     return unquote(text, errors="surrogateescape")
 
 
 def _raw(text: str, safe: str) -> str:
-    return "" if _quoted(_unescaped(text), safe) == text else text
+    return "" if _quote(_unescape(text), safe) == text else text
 
 
-def _escaped(text: str, raw: str, safe: str) -> str:
-    """Return the escaped form that was there, if it is one and still means the same, or else Go's own."""
-    kept = raw and _quoted(raw, safe + _KEPT) == raw and _unescaped(raw) == text
-    return raw if kept else _quoted(text, safe)
+def _escape(text: str, raw: str, safe: str) -> str:
+    """Return the original escaping if it is valid and still decodes to ``text``, otherwise Go's default escaping."""
+    is_raw_valid = raw and _quote(raw, safe + _VALID_IN_RAW) == raw and _unescape(raw) == text
+    return raw if is_raw_valid else _quote(text, safe)
 
 
-def _user(text: str) -> str:
+def _parse_user(text: str) -> str:
     if re.search(r"[^A-Za-z0-9._:~!$&'()*+,;=%@-]", text):
         raise ValueError("a URL with a valid user")
-    return ":".join(_quoted(_unescaped(part), _USER) for part in text.split(":", 1))
+    return ":".join(_quote(_unescape(part), _USER) for part in text.split(":", 1))
 
 
-def _host(scheme: str, host: str) -> str:
+def _parse_host(scheme: str, host: str) -> str:
     name, colon, port = host, "", ""
     if host.startswith("[") and "[" not in host[1:]:
         name, _, rest = host[1:].rpartition("]")
-        _check_literal(name, rest)
+        _check_ipv6_literal(name, rest)
         return f"[{unquote(name)}]{rest}"
     first = host.find(":")
     name, colon, port = host.partition(":") if scheme in ("http", "https") else host.rpartition(":")
@@ -147,10 +147,10 @@ def _host(scheme: str, host: str) -> str:
     return unescaped
 
 
-def _check_literal(name: str, rest: str) -> None:
-    """Check what stands in brackets, and what follows them."""
+def _check_ipv6_literal(name: str, rest: str) -> None:
+    """Check a bracketed IPv6 address and the port after it."""
     try:
-        IPv6Address(_unescaped(name))
+        IPv6Address(_unescape(name))
     except ValueError:
         raise ValueError("a URL with a valid host") from None
     if not re.fullmatch("(?::[0-9]*)?", rest) or ("%" in name and "%25" not in name):

@@ -1,4 +1,4 @@
-"""Validating a configuration as a machine does before it takes it, with every problem found at once."""
+"""Validate a machine config as Talos does before it applies one, and report all problems at once."""
 
 import re
 from collections.abc import Iterator
@@ -26,9 +26,9 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.values import get
 
-_SUBJECTS = (volumes, storage, network, links, routing, system, host, containers, kubernetes, trust)
-_CHECKS = {kind: check for subject in _SUBJECTS for kind, check in subject.CHECKS.items()}
-# The Kubernetes minor releases that a Talos minor release runs.
+_CHECK_MODULES = (volumes, storage, network, links, routing, system, host, containers, kubernetes, trust)
+_CHECKS = {kind: check for module in _CHECK_MODULES for kind, check in module.CHECKS.items()}
+# The oldest and newest Kubernetes minor version that each Talos minor version supports.
 KUBERNETES = {10: (28, 33), 11: (29, 34), 12: (30, 35), 13: (31, 36), 14: (32, 37)}
 _WITH_IMAGES = (
     "KubeAPIServerConfig",
@@ -40,10 +40,10 @@ _WITH_IMAGES = (
 
 
 def validate(configuration: Configuration, mode: str = "metal", *, at_runtime: bool = False) -> tuple[Problem, ...]:
-    """Return the warnings of a configuration; raise ConfigError with everything that the machine refuses.
+    """Return a config's warnings. Raises ConfigError with every error for which Talos would reject it.
 
-    `mode` is `metal` (something is installed), `cloud` or `container`. `at_runtime` adds what only a running machine
-    can tell, from Talos 1.12 on: whether its release runs the Kubernetes release of the images.
+    ``mode`` is "metal" (Talos is installed to a disk), "cloud" or "container". ``at_runtime`` adds the check that a
+    running node makes from Talos 1.12: whether its release supports the Kubernetes version of the images.
     """
     problems = Problems(configuration.release)
     if configuration.complete:
@@ -75,7 +75,7 @@ def _check_v1alpha1(configuration: Configuration, mode: str, problems: Problems)
     dns = get(machine, "features", "hostDNS") or {}
     needs_dns = mode == "container" and configuration.release < (1, 14, 0)
     if needs_dns and not (dns.get("enabled") and dns.get("forwardKubeDNSToHost")):
-        problems.error("machine.features.hostDNS.enabled", "and forwardKubeDNSToHost are needed in a container")
+        problems.error("machine.features.hostDNS.enabled", "and forwardKubeDNSToHost are required in container mode")
     if control_plane:
         check_cni(cluster or {}, problems)
     check_network(machine.get("network") or {}, kind == "worker", problems)
@@ -85,7 +85,7 @@ def _check_v1alpha1(configuration: Configuration, mode: str, problems: Problems)
 
 
 def _images(configuration: Configuration, problems: Problems) -> Iterator[tuple[Problems, str, str]]:
-    """Return the images of Kubernetes that a configuration names, each with its place."""
+    """Yield the problem collector, location and name of each Kubernetes image in a config."""
     components = ("apiServer", "controllerManager", "scheduler") if configuration.machine_type == "controlplane" else ()
     for part, name in (("machine", "kubelet"), *(("cluster", name) for name in components)):
         yield problems, f"{part}.{name}.image", get(configuration.v1alpha1, part, name, "image") or ""
@@ -95,17 +95,19 @@ def _images(configuration: Configuration, problems: Problems) -> Iterator[tuple[
 
 
 def _check_images(configuration: Configuration, problems: Problems) -> None:
-    for mine, where, image in _images(configuration, problems):
+    for image_problems, location, image in _images(configuration, problems):
         if image:
-            _check_image(where, image, mine)
+            _check_image(location, image, image_problems)
 
 
-def _check_image(where: str, image: str, problems: Problems) -> None:
+def _check_image(location: str, image: str, problems: Problems) -> None:
     match = re.search(r":v([0-9]+)\.([0-9]+)(?:\.[0-9]+)?[^:]*$", image.partition("@")[0])
     if match is None:
-        problems.error(f"{where}:", f"no Kubernetes version can be read from {image}")
+        problems.error(f"{location}:", f"cannot determine the Kubernetes version of {image}")
         return
     talos = f"{problems.release[0]}.{problems.release[1]}"
     low, high = KUBERNETES.get(problems.release[1], (0, 999))
     if not (match[1] == "1" and low <= int(match[2]) <= high):
-        problems.error(f"{where}:", f"Talos {talos} runs Kubernetes 1.{low} to 1.{high}, not {match[1]}.{match[2]}")
+        problems.error(
+            f"{location}:", f"Talos {talos} supports Kubernetes 1.{low} to 1.{high}, not {match[1]}.{match[2]}"
+        )

@@ -1,4 +1,4 @@
-"""Plain values of a configuration: dicts, lists and scalars."""
+"""Helpers for decoded config values: dicts, lists and scalars."""
 
 from collections.abc import Mapping
 from typing import Any, TypeVar
@@ -9,25 +9,25 @@ T = TypeVar("T")
 
 
 class GeneralMap(dict[str, Any]):
-    """A map in which a key is no text; Talos cannot copy one, so nothing may be merged after it."""
+    """A map with a non-string key. Talos cannot deep-copy such a map, so no further patch can be applied."""
 
 
 def get(values: Any, *path: str | int) -> Any:
-    """Return a value deep inside of maps, or None."""
+    """Return the value at a path of nested maps, or None."""
     for key in path:
         values = values.get(key) if isinstance(values, Mapping) else None
     return values
 
 
 def is_uncopyable(value: Any) -> bool:
-    """Tell whether there is a date in a value, or a map with a key that is no text."""
+    """Return whether a value contains a date or a map with a non-string key."""
     if isinstance(value, dict):
         return isinstance(value, GeneralMap) or any(map(is_uncopyable, value.values()))
     return any(map(is_uncopyable, value)) if isinstance(value, list) else isinstance(value, Verbatim)
 
 
 def copied(value: T) -> T:
-    """Return a copy that shares nothing that can change with the original."""
+    """Return a deep copy of nested dicts and lists."""
     if isinstance(value, dict):
         return type(value)((key, copied(item)) for key, item in value.items())
     if isinstance(value, list):

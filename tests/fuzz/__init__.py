@@ -1,1 +1,1 @@
-"""Random topologies and patches. CI runs few, the same every time; `make fuzz` runs many new ones."""
+"""Fuzz tests with random topologies and patches. CI runs a few fixed examples; `make fuzz` runs many new ones."""

@@ -1,4 +1,4 @@
-"""What a stack goes through before a machine has its configuration, and what must never happen on the way."""
+"""Run a stack from preview to config validation on the node, and check the invariants of the fuzz tests."""
 
 import warnings
 from collections.abc import Callable, Iterable
@@ -18,53 +18,53 @@ CANARY = "hunter2-canary"
 
 
 class LeakError(AssertionError):
-    """Something that was said holds a secret."""
+    """Some output contains a secret."""
 
 
 class LateRefusalError(AssertionError):
-    """A preview passes, and the machine refuses what comes of it."""
+    """The preview succeeded, but the node rejects the resulting config."""
 
 
 @cache
 def bundle(contract: str) -> Bundle:
-    """The secrets of a cluster."""
+    """Return cluster secrets, cached per contract."""
     return generate_secrets(contract)
 
 
 def attempt(raw: Any, root: Path) -> bool:
-    """Preview and apply; True when the machine takes it, False when the preview refuses it with a line for each fault.
+    """Preview and apply a stack. Return True if the nodes accept it, or False if the preview rejects it cleanly.
 
-    Everything else is an error: a traceback, a secret in what is said, a machine that refuses what preview let pass.
+    Any other outcome raises, including a traceback, a leaked secret, or a node that rejects what the preview allowed.
     """
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         accepted = _attempt(raw, root)
-    _say(*(str(each.message) for each in caught))
+    _assert_no_leak(*(str(warning.message) for warning in caught))
     return accepted
 
 
 def _attempt(raw: Any, root: Path) -> bool:
-    plan = _told(lambda: make_plan(raw, patches=root))
+    plan = _plan_or_none(lambda: make_plan(raw, patches=root))
     if plan is None:
         return False
     topology = plan.topology
-    _say(*plan.warnings, repr(plan))
+    _assert_no_leak(*plan.warnings, repr(plan))
     values = dict.fromkeys(plan.secrets, CANARY)
     rendered = {name: [filled(patch, values) for patch in patches] for name, patches in plan.patches.items()}
-    _say(repr(rendered))
+    _assert_no_leak(repr(rendered))
     secrets = bundle(str(topology.versions.contract))
     for node in topology.nodes:
         patches = rendered[node.name]
-        asked = any(patch.is_secret for patch in patches)
+        uses_secret = any(patch.is_secret for patch in patches)
         try:
             text = generate_configuration(arguments(topology, node, patches, secrets))
-            _, said = check(text)
+            _, node_warnings = check(text)
         except (MachineryError, RefusedError) as error:
-            # Nobody knows before whether the value of a secret fits in its place; everything else is known.
-            if asked and all(_is_about_the_secret(problem, patches) for problem in _problems(error)):
+            # A secret's value is unknown during preview, so only errors about that value may appear this late.
+            if uses_secret and all(_is_about_the_secret(problem, patches) for problem in _problems(error)):
                 continue
             raise LateRefusalError(f"{node.name}: {error}") from None
-        _say(*said)
+        _assert_no_leak(*node_warnings)
     return True
 
 
@@ -75,25 +75,25 @@ def _problems(error: MachineryError | RefusedError) -> tuple[Problem, ...]:
 
 
 def _is_about_the_secret(problem: Problem, patches: Iterable[Patch]) -> bool:
-    """Whether a patch that asks for the secret says something at the place of a problem, or around it."""
+    """Return whether a problem is at or near a field that a patch fills with the secret."""
     names = [part for part in problem.path if isinstance(part, str)]
     return CANARY in str(problem) or any(
         patch.is_secret and all(name in patch.text for name in names) for patch in patches
     )
 
 
-def _told(make: Callable[[], Any]) -> Any:
+def _plan_or_none(make: Callable[[], Any]) -> Any:
     try:
         return make()
     except PlanError as error:
         assert error.lines
-        _say(*error.lines)
+        _assert_no_leak(*error.lines)
         for line in error.lines:
-            assert "\n" not in line and line.isprintable(), f"{line!r} is more than a line"
+            assert "\n" not in line and line.isprintable(), f"{line!r} is not a single printable line"
         return None
 
 
-def _say(*texts: str) -> None:
+def _assert_no_leak(*texts: str) -> None:
     for text in texts:
         if CANARY in text:
             raise LeakError(text)

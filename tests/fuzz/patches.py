@@ -1,4 +1,4 @@
-"""Patches: fragments and documents drawn from the structure tables, mostly of the right types, as templates."""
+"""Hypothesis strategies for patch templates, drawn from the structure tables and mostly well typed."""
 
 import json
 from typing import Any
@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Release, Scalar, Struct, Type
 
 SECRET = "{{ secret('pw') | flow }}"
-_PART = "x-{{ secret('pw') }}.y"
+_EMBEDDED_SECRET = "x-{{ secret('pw') }}.y"
 _LEVELS = ("all", "controlplane", "worker", "platform/proxmox", "platform/bare-metal", "node/w1", "node/cp1")
-_DEEPEST = 5
+_MAX_DEPTH = 5
 _TEXTS = [
     *("a", "eth0", "bond0", "", "off", "010", "1", "1e3", "true", "null", "é", "x" * 300, "a b", "{{ node.name }}"),
     *(
@@ -55,7 +55,7 @@ _TEXTS = [
     ),
 ]
 _NUMBERS = [0, 1, -1, 80, 1500, 65535, 65536, 4094, 2**31, 2**63, 2**64]
-_GOOD: dict[str, list[Any]] = {
+_VALUES_BY_TYPE: dict[str, list[Any]] = {
     "bool": [True, False],
     "duration": ["1s", "5m", "1h30m", "0s", "-1s"],
     "bytes": ["1GiB", "500MB", "0", "10%"],
@@ -83,27 +83,27 @@ _GOOD: dict[str, list[Any]] = {
 
 
 def scalars(name: str) -> st.SearchStrategy[Any]:
-    """A scalar of a kind: mostly one that it takes."""
+    """Draw a scalar of a type. It is usually valid."""
     if name.startswith(("int", "uint")):
         good: st.SearchStrategy[Any] = st.sampled_from(_NUMBERS)
     else:
-        good = st.sampled_from(_GOOD.get(name, _TEXTS))
+        good = st.sampled_from(_VALUES_BY_TYPE.get(name, _TEXTS))
     other: st.SearchStrategy[Any] = st.sampled_from([*_TEXTS, *_NUMBERS, None, True, [], {}])
-    secret: st.SearchStrategy[Any] = st.sampled_from([SECRET, _PART])
-    return st.integers(0, 19).flatmap(lambda die: (other, secret)[die] if die < 2 else good)
+    secret: st.SearchStrategy[Any] = st.sampled_from([SECRET, _EMBEDDED_SECRET])
+    return st.integers(0, 19).flatmap(lambda roll: (other, secret)[roll] if roll < 2 else good)
 
 
 @st.composite
 def values(draw: st.DrawFn, kind: Type, release: Release, depth: int = 0) -> Any:
-    """A value of a type of the tables; now and then with a key or a type that is wrong."""
+    """Draw a value of a schema type, occasionally with an invalid key or type."""
     if isinstance(kind, Scalar):
         return draw(scalars(kind.name))
-    if isinstance(kind, Anything) or depth >= _DEEPEST:
+    if isinstance(kind, Anything) or depth >= _MAX_DEPTH:
         return draw(st.sampled_from([{}, {"a": "b"}, {"apiVersion": "v1", "kind": "Pod"}]))
     if isinstance(kind, ListOf):
         return [draw(values(kind.item, release, depth + 1)) for _ in range(draw(st.integers(0, 2)))]
     if isinstance(kind, MapOf):
-        keys = draw(st.lists(st.sampled_from([*_TEXTS, "node-role.kubernetes.io/x", _PART]), max_size=2))
+        keys = draw(st.lists(st.sampled_from([*_TEXTS, "node-role.kubernetes.io/x", _EMBEDDED_SECRET]), max_size=2))
         return {key: draw(values(kind.item, release, depth + 1)) for key in keys}
     return draw(_structs(kind, release, depth))
 
@@ -114,44 +114,46 @@ def _structs(draw: st.DrawFn, kind: Struct, release: Release, depth: int) -> Any
     if not fields:
         return {}
     names = draw(st.lists(st.sampled_from(list(fields)), min_size=1, max_size=2 if depth else 1, unique=True))
-    made = {name: draw(values(fields[name].type, release, depth + 1)) for name in names}
-    die = draw(st.integers(0, 40))
-    if die == 0:
-        made[draw(st.sampled_from(["unknown", "hostname", "", "$patch"]))] = draw(st.sampled_from(["delete", 1, {}]))
-    return {"$patch": "delete"} if die == 1 else made
+    values_by_key = {name: draw(values(fields[name].type, release, depth + 1)) for name in names}
+    roll = draw(st.integers(0, 40))
+    if roll == 0:
+        values_by_key[draw(st.sampled_from(["unknown", "hostname", "", "$patch"]))] = draw(
+            st.sampled_from(["delete", 1, {}])
+        )
+    return {"$patch": "delete"} if roll == 1 else values_by_key
 
 
 @st.composite
 def documents(draw: st.DrawFn, release: Release) -> Any:
-    """One document: a fragment of machine and cluster, or one with a kind."""
+    """Draw a v1alpha1 fragment or a typed document."""
     if draw(st.booleans()):
         fields = V1ALPHA1.at(release)
         part = draw(st.sampled_from(["machine", "machine", "cluster"]))
         return {part: draw(values(fields[part].type, release, 0))}
     kind = draw(st.sampled_from(sorted(DOCUMENTS)))
-    made = draw(_whole(DOCUMENTS[kind], release))
-    return {"apiVersion": "v1alpha1", "kind": kind, **made}
+    values_by_key = draw(_typed_documents(DOCUMENTS[kind], release))
+    return {"apiVersion": "v1alpha1", "kind": kind, **values_by_key}
 
 
 @st.composite
-def _whole(draw: st.DrawFn, kind: Struct, release: Release) -> Any:
+def _typed_documents(draw: st.DrawFn, kind: Struct, release: Release) -> Any:
     fields = {name: field for name, field in kind.at(release).items() if name not in ("apiVersion", "kind")}
     names = draw(st.lists(st.sampled_from(list(fields)), max_size=4, unique=True)) if fields else []
-    wanted = dict.fromkeys((*(["name"] if "name" in fields else []), *names))
-    return {name: draw(values(fields[name].type, release, 1)) for name in wanted}
+    keys = dict.fromkeys((*(["name"] if "name" in fields else []), *names))
+    return {name: draw(values(fields[name].type, release, 1)) for name in keys}
 
 
 @st.composite
 def files(draw: st.DrawFn, release: Release = (1, 13, 9)) -> dict[str, str]:
-    """One to three files of patches by their path below `patches/`."""
-    found = {}
+    """Draw one to three patch files, keyed by their path under patches/."""
+    by_path = {}
     for number in range(draw(st.sampled_from([1, 1, 1, 2, 3]))):
-        made = draw(st.lists(documents(release), min_size=1, max_size=draw(st.sampled_from([1, 1, 2]))))
+        drawn = draw(st.lists(documents(release), min_size=1, max_size=draw(st.sampled_from([1, 1, 2]))))
         path = f"{draw(st.sampled_from(_LEVELS))}/9{number}-fuzz.yaml.j2"
-        found[path] = "---\n".join(_text(document) for document in made)
-    return found
+        by_path[path] = "---\n".join(_to_template(document) for document in drawn)
+    return by_path
 
 
-def _text(document: Any) -> str:
-    """JSON is YAML; a secret loses its quotes, so that it is asked for."""
+def _to_template(document: Any) -> str:
+    """Serialize as JSON, which is valid YAML. Unquote the secret expression so that the template evaluates it."""
     return json.dumps(document, ensure_ascii=False).replace(json.dumps(SECRET), SECRET) + "\n"

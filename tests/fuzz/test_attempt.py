@@ -1,4 +1,4 @@
-"""A fuzz test that sees nothing proves nothing: what it must see when a check is missing."""
+"""Verify that the fuzz harness detects a missing check."""
 
 import shutil
 from pathlib import Path
@@ -12,19 +12,19 @@ from tests.machineconfig.stacks import PATCHES, raw, write
 SECRET = "machine: {sysctls: {a: {{ secret('pw') | flow }}}}\n"
 
 
-def tried(folder: Path, monkeypatch: pytest.MonkeyPatch, **files: str) -> bool:
-    """A preview that does not ask what Talos would refuse."""
+def attempt_without_validation(folder: Path, monkeypatch: pytest.MonkeyPatch, **files: str) -> bool:
+    """Run the harness with Talos validation disabled in the preview."""
     monkeypatch.setattr(configuration, "validate", lambda *_, **__: ())
     root = folder / "patches"
     shutil.copytree(PATCHES, root)
-    return attempt(raw(), write(root, {f"all/9{at}-x.yaml.j2": text for at, text in enumerate(files.values())}))
+    return attempt(raw(), write(root, {f"all/9{index}-x.yaml.j2": text for index, text in enumerate(files.values())}))
 
 
-def test_a_late_refusal_is_seen_beside_a_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_late_rejection_is_detected_despite_unrelated_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(LateRefusalError, match="nodeLabels"):
-        tried(tmp_path, monkeypatch, secret=SECRET, wrong="machine: {nodeLabels: {'a b': ''}}\n")
+        attempt_without_validation(tmp_path, monkeypatch, secret=SECRET, wrong="machine: {nodeLabels: {'a b': ''}}\n")
 
 
-def test_a_secret_whose_value_does_not_fit_is_nobodys_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_secret_value_is_not_a_harness_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     wrong = "apiVersion: v1alpha1\nkind: BlackholeRouteConfig\nname: {{ secret('pw') | flow }}\n"
-    assert tried(tmp_path, monkeypatch, secret=SECRET, wrong=wrong)
+    assert attempt_without_validation(tmp_path, monkeypatch, secret=SECRET, wrong=wrong)

@@ -1,4 +1,4 @@
-"""Random topologies and patches: never a traceback, never a secret, never a machine that refuses what preview took."""
+"""Random topologies and patches must not crash, leak a secret, or pass the preview and then fail on a node."""
 
 import shutil
 import tempfile
@@ -18,17 +18,15 @@ STACKS: list[dict[str, Any]] = [{}, BARE_METAL, {"versions": OLD}]
 
 @examples(120)
 @given(topologies.topologies())
-def test_a_random_topology_is_refused_at_preview_or_taken_by_the_machines(topology: Any) -> None:
-    event("taken" if attempt(topology, PATCHES) else "refused")
+def test_random_topology_fails_preview_or_is_accepted_by_nodes(topology: Any) -> None:
+    event("accepted" if attempt(topology, PATCHES) else "rejected")
 
 
 @examples(300)
 @given(st.sampled_from(STACKS), patches.files())
 @example({}, {"all/90-fuzz.yaml": '{"machine": {"$patch": "delete"}}'})
-def test_a_random_patch_is_refused_at_preview_or_taken_by_the_machines(
-    changes: dict[str, Any], files: dict[str, str]
-) -> None:
+def test_random_patch_fails_preview_or_is_accepted_by_nodes(changes: dict[str, Any], files: dict[str, str]) -> None:
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder) / "patches"
         shutil.copytree(PATCHES, root)
-        event("taken" if attempt(raw(**changes), write(root, files)) else "refused")
+        event("accepted" if attempt(raw(**changes), write(root, files)) else "rejected")

@@ -1,4 +1,4 @@
-"""Stack files that were cut, mixed up or never were any: the commands say what is wrong, in sentences."""
+"""Commands report a clean error for truncated, scrambled or binary stack files."""
 
 import contextlib
 import io
@@ -24,24 +24,24 @@ PIECES = st.sampled_from(
 
 @st.composite
 def texts(draw: st.DrawFn) -> bytes:
-    """A stack file with a few of its lines cut, replaced or moved; now and then anything at all."""
+    """Draw a stack file with a few lines deleted, replaced or inserted, or occasionally random bytes."""
     if draw(st.integers(0, 9)) == 0:
         return draw(st.binary(max_size=200))
     lines = draw(st.sampled_from(TEXTS)).split("\n")
     for _ in range(draw(st.integers(1, 4))):
-        at = draw(st.integers(0, len(lines) - 1))
+        index = draw(st.integers(0, len(lines) - 1))
         piece = draw(st.one_of(PIECES, st.text(max_size=8)))
         change = draw(st.integers(0, 3))
         if change == 0:
-            lines[at : at + draw(st.integers(1, 5))] = []
+            lines[index : index + draw(st.integers(1, 5))] = []
             lines = lines or [""]
         elif change == 1:
-            lines[at] = piece
+            lines[index] = piece
         elif change == 2:
-            lines.insert(at, piece)
+            lines.insert(index, piece)
         else:
-            cut = draw(st.integers(0, len(lines[at])))
-            lines[at] = lines[at][:cut] + piece + lines[at][cut + 1 :]
+            cut = draw(st.integers(0, len(lines[index])))
+            lines[index] = lines[index][:cut] + piece + lines[index][cut + 1 :]
     return "\n".join(lines).encode(errors="surrogatepass")
 
 
@@ -56,7 +56,7 @@ def checkout(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @examples(80)
 @given(st.sampled_from(COMMANDS), texts())
 @example(["check"], b"config:\n  ? [a]\n  : b\n")
-def test_any_stack_file_is_answered_in_sentences(checkout: Path, command: list[str], text: bytes) -> None:
+def test_corrupt_stack_file_never_causes_an_internal_error(checkout: Path, command: list[str], text: bytes) -> None:
     (checkout / "Pulumi.x.yaml").write_bytes(text)
     out, err = io.StringIO(), io.StringIO()
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):

@@ -1,4 +1,4 @@
-"""Topologies: those of the repo and of the fixtures, changed in a few places with what stands there in others."""
+"""Hypothesis strategies that mutate the example and fixture topologies with values taken from other stack files."""
 
 import copy
 from collections import defaultdict
@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from talos_stacks.topology.node_ranges import in_full
 from tests.topology.stacks import FOLDERS, cluster, clusters, stack_files
 
-Place = tuple[str | int, ...]
-_NAMES = {("images",), ("zones",), ("nodes", "*", "disks"), ("platform", "volumes")}
-"""Where a map's keys are names, so that one stands for all."""
+KeyPath = tuple[str | int, ...]
+_NAME_KEYED_MAPS = {("images",), ("zones",), ("nodes", "*", "disks"), ("platform", "volumes")}
+"""Maps whose keys are user-defined names, which are all treated alike."""
 JUNK: st.SearchStrategy[Any] = st.sampled_from(
     [
         *(None, True, False, 0, 1, -1, 65536, 10**30, 0.5, "", " ", "off", "010", "2001-01-01", "1e3", "0x1f", "~"),
@@ -56,35 +56,35 @@ VERSIONS = [
 
 @lru_cache(maxsize=1)
 def bases() -> dict[str, Any]:
-    """Every valid stack there is, by name; of large ones the first machines of each role and zone."""
-    found = {path.name: yaml.safe_load(path.read_text()) for path in clusters()}
-    stacks = {name: _smaller(file["config"]["talos-stacks:cluster"]) for name, file in found.items()}
-    return stacks | {path.name: _smaller(cluster(path)) for path in stack_files("valid")}
+    """Return every valid stack by name, reduced to its control planes and one node per role, zone and image."""
+    files = {path.name: yaml.safe_load(path.read_text()) for path in clusters()}
+    stacks = {name: _reduce_nodes(file["config"]["talos-stacks:cluster"]) for name, file in files.items()}
+    return stacks | {path.name: _reduce_nodes(cluster(path)) for path in stack_files("valid")}
 
 
-def _smaller(raw: Any) -> Any:
+def _reduce_nodes(raw: Any) -> Any:
     raw = copy.deepcopy(in_full(raw).cluster)
-    seen: dict[tuple[str | None, ...], int] = defaultdict(int)
-    kept = []
+    counts: dict[tuple[str | None, ...], int] = defaultdict(int)
+    nodes = []
     for node in raw["nodes"]:
         key = (node["role"], node.get("zone"), node.get("image"))
-        seen[key] += 1
-        if node["role"] == "controlplane" or seen[key] == 1:
-            kept.append(node)
-    raw["nodes"] = kept
+        counts[key] += 1
+        if node["role"] == "controlplane" or counts[key] == 1:
+            nodes.append(node)
+    raw["nodes"] = nodes
     return raw
 
 
 @lru_cache(maxsize=1)
-def _known() -> dict[tuple[str, ...], list[Any]]:
-    """What stands at a place in any stack file of the repo, good and bad ones."""
-    found: dict[tuple[str, ...], list[Any]] = defaultdict(list)
+def _known_values() -> dict[tuple[str, ...], list[Any]]:
+    """Return the values that occur at each path pattern in any stack file, valid or not."""
+    by_pattern: dict[tuple[str, ...], list[Any]] = defaultdict(list)
     files = [cluster(path) for folder in FOLDERS for path in stack_files(folder) if _is_readable(path)]
     for raw in [*bases().values(), *files]:
-        for place in places(raw):
-            if place:
-                found[_kind(place)].append(value_at(raw, place))
-    return {kind: _distinct(values) for kind, values in sorted(found.items())}
+        for key_path in all_paths(raw):
+            if key_path:
+                by_pattern[_path_pattern(key_path)].append(value_at(raw, key_path))
+    return {pattern: _distinct(values) for pattern, values in sorted(by_pattern.items())}
 
 
 def _is_readable(path: Path) -> bool:
@@ -98,56 +98,64 @@ def _distinct(values: list[Any]) -> list[Any]:
     return list({repr(value): value for value in values}.values())
 
 
-def places(value: Any, at: Place = ()) -> list[Place]:
-    """Every place in a value, itself first."""
+def all_paths(value: Any, prefix: KeyPath = ()) -> list[KeyPath]:
+    """Return all paths in a value, starting with the empty path."""
     inner = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
-    return [at, *(place for key, each in inner for place in places(each, (*at, key)))]
+    return [prefix, *(key_path for key, child in inner for key_path in all_paths(child, (*prefix, key)))]
 
 
-def value_at(value: Any, place: Place) -> Any:
-    """What stands at a place."""
-    for step in place:
+def value_at(value: Any, key_path: KeyPath) -> Any:
+    """Return the value at a path."""
+    for step in key_path:
         value = value[step]
     return value
 
 
-def _kind(place: Place) -> tuple[str, ...]:
-    kind: tuple[str, ...] = ()
-    for step in place:
-        kind = (*kind, "*" if isinstance(step, int) or kind in _NAMES else str(step))
-    return kind
+def _path_pattern(key_path: KeyPath) -> tuple[str, ...]:
+    pattern: tuple[str, ...] = ()
+    for step in key_path:
+        pattern = (*pattern, "*" if isinstance(step, int) or pattern in _NAME_KEYED_MAPS else str(step))
+    return pattern
 
 
 @st.composite
 def topologies(draw: st.DrawFn) -> Any:
-    """A topology with one to four changes: it may be good or bad."""
+    """Draw a topology with one to four mutations. It may be valid or invalid."""
     raw = copy.deepcopy(draw(st.sampled_from(list(bases().values()))))
     for _ in range(draw(st.integers(1, 4))):
-        draw(st.sampled_from([_set, _set, _set, _add, _add, _remove, _another_node, _versions, _junk]))(draw, raw)
+        draw(st.sampled_from([_set, _set, _set, _add, _add, _remove, _add_node, _set_versions, _set_junk]))(draw, raw)
     return raw
 
 
 def _set(draw: st.DrawFn, raw: Any) -> None:
-    """Another value that stands at such a place elsewhere."""
-    place = draw(st.sampled_from([place for place in places(raw) if place and _kind(place) in _known()]))
-    value_at(raw, place[:-1])[place[-1]] = copy.deepcopy(draw(st.sampled_from(_known()[_kind(place)])))
+    """Replace a value with one that another stack file has at the same path."""
+    key_path = draw(
+        st.sampled_from(
+            [key_path for key_path in all_paths(raw) if key_path and _path_pattern(key_path) in _known_values()]
+        )
+    )
+    value_at(raw, key_path[:-1])[key_path[-1]] = copy.deepcopy(
+        draw(st.sampled_from(_known_values()[_path_pattern(key_path)]))
+    )
 
 
 def _add(draw: st.DrawFn, raw: Any) -> None:
-    """A key that maps of this kind have elsewhere."""
-    above = draw(st.sampled_from([place for place in places(raw) if isinstance(value_at(raw, place), dict)]))
-    keys = [kind for kind in _known() if kind[:-1] == _kind(above) and kind[-1] != "*"]
+    """Add a key that another stack file has in the same map."""
+    parent = draw(
+        st.sampled_from([key_path for key_path in all_paths(raw) if isinstance(value_at(raw, key_path), dict)])
+    )
+    keys = [pattern for pattern in _known_values() if pattern[:-1] == _path_pattern(parent) and pattern[-1] != "*"]
     if keys:
-        kind = draw(st.sampled_from(keys))
-        value_at(raw, above)[kind[-1]] = copy.deepcopy(draw(st.sampled_from(_known()[kind])))
+        pattern = draw(st.sampled_from(keys))
+        value_at(raw, parent)[pattern[-1]] = copy.deepcopy(draw(st.sampled_from(_known_values()[pattern])))
 
 
 def _remove(draw: st.DrawFn, raw: Any) -> None:
-    place = draw(st.sampled_from([place for place in places(raw) if place]))
-    del value_at(raw, place[:-1])[place[-1]]
+    key_path = draw(st.sampled_from([key_path for key_path in all_paths(raw) if key_path]))
+    del value_at(raw, key_path[:-1])[key_path[-1]]
 
 
-def _another_node(draw: st.DrawFn, raw: Any) -> None:
+def _add_node(draw: st.DrawFn, raw: Any) -> None:
     nodes = raw.get("nodes")
     if isinstance(nodes, list) and nodes and all(isinstance(node, dict) for node in nodes):
         node = copy.deepcopy(draw(st.sampled_from(nodes)))
@@ -160,10 +168,10 @@ def _another_node(draw: st.DrawFn, raw: Any) -> None:
         )
 
 
-def _versions(draw: st.DrawFn, raw: Any) -> None:
+def _set_versions(draw: st.DrawFn, raw: Any) -> None:
     raw["versions"] = dict(draw(st.sampled_from(VERSIONS)))
 
 
-def _junk(draw: st.DrawFn, raw: Any) -> None:
-    place = draw(st.sampled_from([place for place in places(raw) if place]))
-    value_at(raw, place[:-1])[place[-1]] = copy.deepcopy(draw(JUNK))
+def _set_junk(draw: st.DrawFn, raw: Any) -> None:
+    key_path = draw(st.sampled_from([key_path for key_path in all_paths(raw) if key_path]))
+    value_at(raw, key_path[:-1])[key_path[-1]] = copy.deepcopy(draw(JUNK))

@@ -1,4 +1,4 @@
-"""The recorded answers of the real Talos provider, and the marks they carry instead of secrets."""
+"""Configs recorded from the real Talos provider, with placeholders instead of secrets."""
 
 import base64
 import json
@@ -33,7 +33,7 @@ BUNDLE = Bundle(
     k8s_service_account=_pair("k8sserviceaccount"),
     os=_pair("os"),
 )
-MARKS = {
+PLACEHOLDERS = {
     base64.b64encode(f"{part} of {name}".encode()).decode(): f"<certs.{name}.{part}>"
     for name in ("etcd", "k8s", "k8saggregator", "k8sserviceaccount", "os")
     for part in ("crt", "key")
@@ -41,7 +41,7 @@ MARKS = {
 
 
 class _Loader(yaml.SafeLoader):
-    """Reads like the recorder did: YAML 1.1 numbers, and `off` as a string."""
+    """Parses like the recorder did, with YAML 1.1 numbers and with `off` as a string."""
 
 
 _Loader.yaml_implicit_resolvers = {
@@ -52,7 +52,7 @@ _Loader.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^(?:true|fal
 
 
 def arguments(case: dict[str, Any]) -> GenerateArgs:
-    """Return a case's arguments with secrets that can be told apart."""
+    """Return the arguments of a recorded case, with recognizable fake secrets."""
     args = case["args"]
     return GenerateArgs(
         cluster_name=args["clusterName"],
@@ -66,13 +66,13 @@ def arguments(case: dict[str, Any]) -> GenerateArgs:
 
 
 def documents(text: str) -> list[Any]:
-    """Return the documents of a generated text, with its secrets marked as in the recording."""
-    return [_marked(document) for document in yaml.load_all(text, _Loader)]
+    """Parse a generated config, and replace its secrets with the recording's placeholders."""
+    return [_with_placeholders(document) for document in yaml.load_all(text, _Loader)]
 
 
-def _marked(value: Any) -> Any:
+def _with_placeholders(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _marked(item) for key, item in value.items()}
+        return {key: _with_placeholders(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_marked(item) for item in value]
-    return MARKS.get(value, value) if isinstance(value, str) else value
+        return [_with_placeholders(item) for item in value]
+    return PLACEHOLDERS.get(value, value) if isinstance(value, str) else value

@@ -1,4 +1,4 @@
-"""Documents as Talos 1.14 takes and refuses them, kind by kind. Every text is also given to Talos's own library."""
+"""Validation of each document kind in Talos 1.14. tests/oracle also runs these samples through Talos's library."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.structure import DOCUMENTS
 from tests.machinery.texts import has_place, whole
 
-TAKEN = [
+VALID = [
     "kind: FilesystemTrimConfig\ninterval: 24h",
     "kind: FilesystemScrubConfig\ninterval: 10s",
     "kind: VolumeConfig\nname: ETCD\nprovisioning: {diskSelector: {match: system_disk}}\nmount: {secure: true}",
@@ -67,24 +67,27 @@ TAKEN = [
     '  key: "-----BEGIN PRIVATE KEY-----\\nYWJj\\n-----END PRIVATE KEY-----"',
     "kind: ImageVerificationConfig\nrules: [{image: localhost/*, skip: true}, {image: '*', deny: true}]",
 ]
-REFUSED = [
+INVALID = [
     ("kind: FilesystemTrimConfig\ninterval: -1s", "interval must not be negative"),
     ("kind: FilesystemScrubConfig\ninterval: 9s", "interval must be at least 10s"),
     ("kind: VolumeConfig\nname: META", "name must be one of STATE, EPHEMERAL, IMAGECACHE, ETCD, CRI, KUBELET, LOG"),
     ("kind: VolumeConfig\nname: STATE\nmount: {secure: true}", "mount cannot be set for STATE"),
     ("kind: VolumeConfig\nname: IMAGECACHE\nfilesystem: {xfs: {}}", "filesystem cannot be set for IMAGECACHE"),
-    ("kind: VolumeConfig\nname: KUBELET\nmount: {secure: true}", "mount needs provisioning: KUBELET is a directory"),
+    ("kind: VolumeConfig\nname: KUBELET\nmount: {secure: true}", "mount requires provisioning: KUBELET is a directory"),
     ("kind: VolumeConfig\nname: EPHEMERAL\nscrub: {interval: 1s}", "scrub: interval must be at least 10s"),
     (
         "kind: UserVolumeConfig\nname: a\nvolumeType: directory\ntrim: {interval: -1h}",
         "trim: interval must not be negative",
     ),
-    ("kind: UserVolumeConfig\nname: a\nvolumeType: directory\nmount: {disableAccessTime: true}", "mount means nothing"),
-    ("kind: UserVolumeConfig\nname: a\nvolumeType: directory\nfilesystem: {xfs: {}}", "filesystem means nothing"),
+    (
+        "kind: UserVolumeConfig\nname: a\nvolumeType: directory\nmount: {disableAccessTime: true}",
+        "mount does not apply",
+    ),
+    ("kind: UserVolumeConfig\nname: a\nvolumeType: directory\nfilesystem: {xfs: {}}", "filesystem does not apply"),
     (
         "kind: UserVolumeConfig\nname: a\nprovisioning: {diskSelector: {match: system_disk}, maxSize: 1GB}\n"
         "filesystem: {type: btrfs, xfs: {}}",
-        "filesystem.xfs is for xfs only",
+        "filesystem.xfs is valid only for xfs",
     ),
     (
         "kind: ExistingVolumeConfig\nname: a\ndiscovery: {volumeSelector: {match: volume_id == 'a'}}",
@@ -93,7 +96,10 @@ REFUSED = [
     ("kind: LVMVolumeGroupConfig\nname: a.b", "must be 1 to 63 letters, digits, hyphens and underscores"),
     ("kind: LVMVolumeGroupConfig\nname: a", "provisioning.volumeSelector.match is missing"),
     ("kind: RAIDArrayConfig\nname: " + "a" * 33, "must be 1 to 32 letters"),
-    ("kind: RAIDArrayConfig\nname: a\nprovisioning: {volumeSelector: {match: volume.size}}", "it gives uint"),
+    (
+        "kind: RAIDArrayConfig\nname: a\nprovisioning: {volumeSelector: {match: volume.size}}",
+        "must return bool, not uint",
+    ),
     ("kind: LVMLogicalVolumeConfig\nname: a\nprovisioning: {maxSize: 1GB}", "provisioning.volumeGroup is missing"),
     ("kind: LVMLogicalVolumeConfig\nname: a\nprovisioning: {volumeGroup: b}", "provisioning.maxSize is missing"),
     ("kind: LVMLogicalVolumeConfig\nname: a\nprovisioning: {volumeGroup: b, maxSize: -1%}", "must not be negative"),
@@ -103,33 +109,36 @@ REFUSED = [
     ),
     (
         "kind: LVMLogicalVolumeConfig\nname: a\nmirrors: 1\nprovisioning: {volumeGroup: b, maxSize: 1GB}",
-        "mirrors is for raid1 and raid10 only",
+        "mirrors is valid only for raid1 and raid10",
     ),
     (
         "kind: LVMLogicalVolumeConfig\nname: a\ntype: raid0\nstripes: 1\nprovisioning: {volumeGroup: b, maxSize: 1GB}",
         "stripes must be at least 2",
     ),
-    ("kind: ContainerConfig\nname: A\nimage: nginx", "must be 1 to 63 lower-case letters, digits and hyphens"),
-    ("kind: ContainerConfig\nname: a", 'image "" is no image'),
-    ("kind: ContainerConfig\nname: a\nimage: docker.io/a", 'image "docker.io/a" is no image'),
-    ("kind: ContainerConfig\nname: a\nimage: nginx:a/b", 'image "nginx:a/b" is no image'),
+    ("kind: ContainerConfig\nname: A\nimage: nginx", "must be 1 to 63 lowercase letters, digits and hyphens"),
+    ("kind: ContainerConfig\nname: a", 'image "" is not a valid image reference'),
+    ("kind: ContainerConfig\nname: a\nimage: docker.io/a", 'image "docker.io/a" is not a valid image reference'),
+    ("kind: ContainerConfig\nname: a\nimage: nginx:a/b", 'image "nginx:a/b" is not a valid image reference'),
     ("kind: ContainerConfig\nname: a\nimage: nginx\nenvironment: [a]", "environment[0] must be written as KEY=value"),
     ("kind: ContainerConfig\nname: a\nimage: nginx\nrunAs: {uid: -1}", "runAs.uid must not be negative"),
-    ("kind: ContainerConfig\nname: a\nimage: nginx\nnetwork: {mode: bridge}", '"bridge" is neither none nor host'),
+    ("kind: ContainerConfig\nname: a\nimage: nginx\nnetwork: {mode: bridge}", '"bridge" must be none or host'),
     (
         "kind: ContainerConfig\nname: a\nimage: nginx\nresources: {limits: {cpu: '1'}}",
-        "cpu must be a number of thousandths",
+        "cpu must be in millicores",
     ),
     ("kind: ContainerConfig\nname: a\nimage: nginx\nresources: {limits: {memory: 1x}}", "memory must be a size"),
-    ("kind: ContainerConfig\nname: a\nimage: nginx\nsecurity: {profile: root}", '"root" is neither restricted nor'),
+    (
+        "kind: ContainerConfig\nname: a\nimage: nginx\nsecurity: {profile: root}",
+        '"root" must be restricted or privileged',
+    ),
     ("kind: ContainerConfig\nname: a\nimage: nginx\nsecurity: {capabilities: {add: [ALL]}}", "cannot be ALL"),
     (
         "kind: ContainerConfig\nname: a\nimage: nginx\nsecurity: {capabilities: {drop: [CAP_KILL]}}",
-        "must be written as",
+        "must be uppercase and without CAP_",
     ),
     (
         "kind: ContainerConfig\nname: a\nimage: nginx\nsecurity: {capabilities: {add: [KILL], drop: [KILL]}}",
-        '"KILL" is added and dropped',
+        '"KILL" is both added and dropped',
     ),
     ("kind: ContainerConfig\nname: a\nimage: nginx\nmounts: [{}]", "exactly one of userVolume, tmpfs, hostPath"),
     ("kind: ContainerConfig\nname: a\nimage: nginx\nmounts: [{tmpfs: {destination: a}}]", "must be an absolute path"),
@@ -137,36 +146,36 @@ REFUSED = [
     (
         "kind: ContainerConfig\nname: a\nimage: nginx\n"
         "mounts: [{hostPath: {source: /a, destination: /a, options: [x]}}]",
-        '"x" is none of ro, rw',
+        '"x" must be one of ro, rw',
     ),
     (
         "kind: ContainerConfig\nname: a\nimage: nginx\nmounts: [{tmpfs: {destination: /a, options: [ro, rw]}}]",
-        "ro and rw exclude each other",
+        "ro and rw are mutually exclusive",
     ),
     (
         "kind: ContainerConfig\nname: a\nimage: nginx\n"
         "mounts: [{tmpfs: {destination: /a}}, {tmpfs: {destination: /a}}]",
-        '"/a" is mounted on twice',
+        '"/a" is the destination of two mounts',
     ),
-    ("kind: ContainerConfig\nname: a\nimage: nginx\ndependsOn: {paths: [a]}", '"a" is no absolute path'),
-    ("kind: ContainerConfig\nname: a\nimage: nginx\ndependsOn: {networks: [a]}", '"a" is none of addresses'),
-    ("kind: ContainerConfig\nname: a\nimage: nginx\ndependsOn: {containers: [a]}", '"a" is no other container'),
-    ("kind: CRICustomizationConfig\nname: customization\ncontent: a", "is Talos's own"),
+    ("kind: ContainerConfig\nname: a\nimage: nginx\ndependsOn: {paths: [a]}", '"a" is not an absolute path'),
+    ("kind: ContainerConfig\nname: a\nimage: nginx\ndependsOn: {networks: [a]}", '"a" must be one of addresses'),
+    ("kind: ContainerConfig\nname: a\nimage: nginx\ndependsOn: {containers: [a]}", '"a" must name another container'),
+    ("kind: CRICustomizationConfig\nname: customization\ncontent: a", "is reserved by Talos"),
     ("kind: CRICustomizationConfig\nname: a/b/c\ncontent: a", "has more than one slash"),
     (
         "kind: CRIBaseRuntimeSpecConfig\noverrides: {process: {rlimits: [{type: a, hard: '1024'}]}}",
-        "overrides: process.rlimits[0].hard must be a whole number",
+        "overrides: process.rlimits[0].hard must be an integer",
     ),
     ("kind: CRIBaseRuntimeSpecConfig\noverrides: {process: {noNewPrivileges: 'yes'}}", "must be true or false"),
-    ("kind: CRIBaseRuntimeSpecConfig\noverrides: {hostname: 1, linux: []}", "hostname must be text"),
+    ("kind: CRIBaseRuntimeSpecConfig\noverrides: {hostname: 1, linux: []}", "hostname must be a string"),
     ("kind: CRIBaseRuntimeSpecConfig\noverrides: {linux: {namespaces: {}}}", "linux.namespaces must be a list"),
     ("kind: CRIBaseRuntimeSpecConfig\noverrides: {linux: []}", "linux must be a map"),
-    ("kind: CRIBaseRuntimeSpecConfig\noverrides: {a: [.nan]}", "a[0] must be a number that JSON has"),
-    ("kind: CRIBaseRuntimeSpecConfig\noverrides: {a: {1: 2}}", "a must be a map whose keys are text"),
+    ("kind: CRIBaseRuntimeSpecConfig\noverrides: {a: [.nan]}", "a[0] must be a finite number"),
+    ("kind: CRIBaseRuntimeSpecConfig\noverrides: {a: {1: 2}}", "a must be a map with string keys"),
     ("kind: BGPInstanceConfig\nname: a", "localASN is missing"),
     ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nrouterID: 'fd00::1'", "routerID must be an IPv4 address"),
-    ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nneighbors: [{peerASN: 1}]", "it needs either address or link"),
-    ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nneighbors: [{link: b}, {link: b}]", '"b" stands twice'),
+    ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nneighbors: [{peerASN: 1}]", "set either address or link"),
+    ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nneighbors: [{link: b}, {link: b}]", '"b" is defined twice'),
     ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nneighbors: [{link: b, holdTime: -1s}]", "must not be negative"),
     (
         "kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nvrf: c\nneighbors: [{link: b, bfd: {}}]",
@@ -175,11 +184,11 @@ REFUSED = [
     ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nimportRoutes: [{bgpInstance: b}]", "prefixes is empty"),
     (
         "kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nimportRoutes: [{bgpInstance: a, prefixes: [10.0.0.0/8]}]",
-        "must be another instance, each once",
+        "must name another instance, and each instance only once",
     ),
     (
         "kind: BGPInstanceConfig\nname: a\nlocalASN: 1\nimportRoutes: [{bgpInstance: b, prefixes: [10.0.0.1/8]}]",
-        '"10.0.0.1/8" is no subnet',
+        '"10.0.0.1/8" is not a valid subnet',
     ),
     (
         "kind: BGPInstanceConfig\nname: a\nlocalASN: 1\n"
@@ -189,32 +198,35 @@ REFUSED = [
     ("kind: HTTPProbeConfig\nname: a", "url is missing"),
     ("kind: HTTPProbeConfig\nname: a\nurl: ftp://a", "url must be an http or https URL with a host"),
     ("kind: HTTPProbeConfig\nname: a\nurl: https://a\nfailureThreshold: -1", "failureThreshold must not be negative"),
-    ("kind: ResolverConfig\nhostDNS: {resolveMemberNames: true}", "resolveMemberNames needs hostDNS.enabled"),
+    ("kind: ResolverConfig\nhostDNS: {resolveMemberNames: true}", "resolveMemberNames requires hostDNS.enabled"),
     ("kind: ResolverConfig\nnameservers: [{}]", "nameservers[0].address is missing"),
-    ("kind: ResolverConfig\nnameservers: [{address: 1.1.1.1, protocol: DoH}]", "belongs to the protocols DoT and DoH"),
-    ("kind: ResolverConfig\nnameservers: [{address: 1.1.1.1, tlsServerName: a}]", "belongs to the protocols"),
+    (
+        "kind: ResolverConfig\nnameservers: [{address: 1.1.1.1, protocol: DoH}]",
+        "if, and only if, the protocol is DoT or DoH",
+    ),
+    ("kind: ResolverConfig\nnameservers: [{address: 1.1.1.1, tlsServerName: a}]", "if, and only if, the protocol is"),
     (
         "kind: TimeSyncConfig\nntp: {useNTS: true, servers: [a, 10.0.0.1]}",
-        '"10.0.0.1" is an address, and NTS needs names',
+        '"10.0.0.1" is an IP address, but NTS requires hostnames',
     ),
     ("kind: VethConfig\nname: a b\npeer: {name: c}", "name must have at most 15 bytes"),
     ("kind: VethConfig\nname: a\npeer: {addresses: [{}]}", "peer: addresses[0].address must be"),
-    ("kind: VethConfig\nname: a\npeer: {name: a}", "VethConfig/a stands twice"),
-    ("kind: VethConfig\nname: a\npeer: {name: b}\n---\nkind: LinkConfig\nname: b", "exclude each other"),
-    ("kind: LinkConfig\nname: b\n---\nkind: VethConfig\nname: a\npeer: {name: b}", "exclude each other"),
-    ("kind: EtcFileConfig\nname: a/../../b", "name must be a path in /etc"),
-    ("kind: EtcFileConfig\nname: kubernetes/a", "kubernetes/a is Talos's own"),
+    ("kind: VethConfig\nname: a\npeer: {name: a}", "VethConfig/a is defined twice"),
+    ("kind: VethConfig\nname: a\npeer: {name: b}\n---\nkind: LinkConfig\nname: b", "are mutually exclusive"),
+    ("kind: LinkConfig\nname: b\n---\nkind: VethConfig\nname: a\npeer: {name: b}", "are mutually exclusive"),
+    ("kind: EtcFileConfig\nname: a/../../b", "name must be a path relative to /etc"),
+    ("kind: EtcFileConfig\nname: kubernetes/a", "kubernetes/a is reserved by Talos"),
     ("kind: KernelModuleConfig\nparameters: []", "name is missing"),
     ("kind: SysctlConfig\nparams: {'': a}", "a key is empty"),
     ("kind: SysfsConfig\nparams: {'': a}", "a key is empty"),
     ("kind: UnattendedInstallConfig\ninstaller: {image: a}", "provisioning.diskSelector.match is missing"),
-    ("kind: RegistryTLSConfig\nname: a\nclientIdentity: {cert: a, key: a}", "clientIdentity.key holds nothing in PEM"),
+    ("kind: RegistryTLSConfig\nname: a\nclientIdentity: {cert: a, key: a}", "clientIdentity.key contains no PEM data"),
     (
         'kind: RegistryTLSConfig\nname: a\nclientIdentity: {cert: "-----BEGIN A-----\\nYWJj\\n-----END A-----"}',
-        "holds other PEM than CERTIFICATE",
+        "contains PEM blocks other than CERTIFICATE",
     ),
 ]
-WARNED = [
+VALID_WITH_WARNING = [
     ("kind: ContainerConfig\nname: a\nimage: nginx:1", "has no digest"),
     ("kind: BGPInstanceConfig\nname: a\nlocalASN: 1", "neighbors is empty"),
     (
@@ -227,44 +239,44 @@ WARNED = [
 ]
 
 
-def judged(text: str, release: str = "v1.14.1") -> tuple[Problem, ...]:
+def validate_text(text: str, release: str = "v1.14.1") -> tuple[Problem, ...]:
     return validate(parse_configuration(whole(text), release))
 
 
-@pytest.mark.parametrize("text", TAKEN)
-def test_a_document_is_taken(text: str) -> None:
-    assert judged(text) == ()
+@pytest.mark.parametrize("text", VALID)
+def test_valid_document_is_accepted(text: str) -> None:
+    assert validate_text(text) == ()
 
 
-@pytest.mark.parametrize(("text", "message"), REFUSED)
-def test_a_document_is_refused(text: str, message: str) -> None:
+@pytest.mark.parametrize(("text", "message"), INVALID)
+def test_invalid_document_is_rejected(text: str, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
-        judged(text)
+        validate_text(text)
     assert message in str(caught.value)
     assert all(has_place(problem) for problem in caught.value.problems if problem.document)
 
 
-@pytest.mark.parametrize(("text", "message"), WARNED)
-def test_a_document_is_taken_with_a_warning(text: str, message: str) -> None:
-    (warning,) = judged(text)
+@pytest.mark.parametrize(("text", "message"), VALID_WITH_WARNING)
+def test_questionable_document_is_accepted_with_warning(text: str, message: str) -> None:
+    (warning,) = validate_text(text)
     assert message in str(warning)
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("kind: LinkAliasConfig\nname: a\nselector: {match: link.veth.peer_name == 'a'}", "link has no veth"),
+        ("kind: LinkAliasConfig\nname: a\nselector: {match: link.veth.peer_name == 'a'}", "link has no field veth"),
         ("kind: VolumeConfig\nname: ETCD", "name must be one of STATE, EPHEMERAL, IMAGECACHE"),
-        ("kind: UserVolumeConfig\nname: a\nvolumeType: directory\nmount: {secure: false}", "mount means nothing"),
+        ("kind: UserVolumeConfig\nname: a\nvolumeType: directory\nmount: {secure: false}", "mount does not apply"),
         (
             "kind: RegistryTLSConfig\nname: a\nclientIdentity: {cert: a, key: a}",
-            "clientIdentity.cert is no certificate",
+            "clientIdentity.cert is not a valid certificate",
         ),
     ],
 )
-def test_talos_1_13_refuses_what_1_14_takes(text: str, message: str) -> None:
+def test_talos_1_13_rejects_1_14_features(text: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        judged(text, "v1.13.9")
+        validate_text(text, "v1.13.9")
 
 
 @pytest.mark.parametrize(
@@ -272,24 +284,24 @@ def test_talos_1_13_refuses_what_1_14_takes(text: str, message: str) -> None:
     [
         ("machine: {registries: {mirrors: {a.b: }}}\n", r"machine\.registries\.mirrors\.a\.b is empty"),
         ("machine: {files: [~]}\n", r"machine\.files\[0\] is empty"),
-        ("machine: {nodeAnnotations: {since: 2024-01-01}}\n", "must be text: put the date into quotes"),
+        ("machine: {nodeAnnotations: {since: 2024-01-01}}\n", "must be a string: quote the date"),
     ],
 )
-def test_talos_1_14_reads_more_strictly(text: str, message: str) -> None:
+def test_talos_1_14_rejects_nulls_and_unquoted_dates(text: str, message: str) -> None:
     parse_configuration(text, "v1.13.9")
     with pytest.raises(ConfigError, match=message):
         parse_configuration(text, "v1.14.1")
 
 
-def test_an_alias_may_stand_for_an_address_but_in_talos_1_13() -> None:
+def test_only_talos_1_13_rejects_aliased_address() -> None:
     text = whole("kind: ResolverConfig\nnameservers: [{address: &a 1.1.1.1}, {address: *a }]")
     for release in ("v1.12.4", "v1.14.1"):
         parse_configuration(text, release)
-    with pytest.raises(ConfigError, match="must be written out"):
+    with pytest.raises(ConfigError, match="must be a literal value"):
         parse_configuration(text, "v1.13.9")
 
 
-def test_talos_1_12_takes_no_bare_0_for_a_duration() -> None:
+def test_talos_1_12_rejects_duration_without_unit() -> None:
     text = whole("kind: TimeSyncConfig\nbootTimeout: 0")
     parse_configuration(text, "v1.13.0")
     with pytest.raises(ConfigError, match="must be a duration such as 0s"):
@@ -297,7 +309,7 @@ def test_talos_1_12_takes_no_bare_0_for_a_duration() -> None:
 
 
 @pytest.mark.parametrize("kind", ["ContainerConfig", "RAIDArrayConfig", "VethConfig", "EtcFileConfig"])
-def test_a_new_kind_is_unknown_to_older_releases(kind: str) -> None:
+def test_older_release_rejects_new_document_kind(kind: str) -> None:
     assert DOCUMENTS[kind].since == (1, 14, 0)
-    with pytest.raises(ConfigError, match=r"known since Talos 1\.14 only"):
-        judged(f"kind: {kind}\nname: a", "v1.13.9")
+    with pytest.raises(ConfigError, match=r"requires Talos 1\.14 or later"):
+        validate_text(f"kind: {kind}\nname: a", "v1.13.9")

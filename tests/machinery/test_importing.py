@@ -1,4 +1,4 @@
-"""Secrets from elsewhere: what is converted, what is refused, and that no value is ever said."""
+"""Importing existing secrets converts or rejects them, and never shows their values."""
 
 import base64
 from collections.abc import Callable, Sequence
@@ -43,10 +43,10 @@ def authority(
     signs: bool = True,
     usages: Sequence[x509.ObjectIdentifier] = (),
 ) -> KeyPair:
-    own = key or ec.generate_private_key(ec.SECP256R1())
+    subject_key = key or ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "kubernetes")])
-    above = name if issuer is None else x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "root")])
-    builder = x509.CertificateBuilder().subject_name(name).issuer_name(above).public_key(own.public_key())
+    issuer_name = name if issuer is None else x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "root")])
+    builder = x509.CertificateBuilder().subject_name(name).issuer_name(issuer_name).public_key(subject_key.public_key())
     builder = builder.serial_number(7).not_valid_before(begin).not_valid_after(end)
     if is_ca is not None:
         builder = builder.add_extension(x509.BasicConstraints(ca=is_ca, path_length=None), critical=True)
@@ -56,79 +56,79 @@ def authority(
     builder = builder.add_extension(usage, critical=True)
     if usages:
         builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-    signer = issuer or own
+    signer = issuer or subject_key
     algorithm = None if isinstance(signer, ed25519.Ed25519PrivateKey) else hashes.SHA256()
-    return KeyPair(builder.sign(signer, algorithm).public_bytes(Encoding.PEM).decode(), write_key(own))
+    return KeyPair(builder.sign(signer, algorithm).public_bytes(Encoding.PEM).decode(), write_key(subject_key))
 
 
-def refusals(bundle: Bundle) -> list[str]:
+def import_errors(bundle: Bundle) -> list[str]:
     text = write_secrets_yaml(bundle)
     with pytest.raises(RefusedSecrets) as caught:
         import_secrets_yaml(text)
-    said = [f"{each.message}; {each.cure}" for each in caught.value.findings]
+    messages = [f"{finding.message}; {finding.cure}" for finding in caught.value.findings]
     for value in (bundle.bootstrap_token, bundle.cluster_secret, bundle.k8s.key, bundle.secretbox_encryption_secret):
-        assert not value or not any(value in each or value[:40] in each for each in said)
-    return said
+        assert not value or not any(value in message or value[:40] in message for message in messages)
+    return messages
 
 
-def test_what_talosctl_makes_is_taken_as_it_is(bundle: Bundle) -> None:
+def test_talosctl_secrets_are_imported_unchanged(bundle: Bundle) -> None:
     imported = import_secrets_yaml(write_secrets_yaml(bundle))
     assert imported.bundle == bundle and not imported.is_converted and imported.warnings == ()
 
 
-WRONG: dict[str, tuple[Callable[[], KeyPair], str]] = {
-    "a key of another CA": (
+INVALID_CAS: dict[str, tuple[Callable[[], KeyPair], str]] = {
+    "key of another CA": (
         lambda: KeyPair(authority().crt, authority().key),
-        "certs.k8s.crt of CN=kubernetes belongs to another key than the one beside it",
+        "certs.k8s.crt (CN=kubernetes) does not match its private key",
     ),
-    "an expired CA": (
+    "expired": (
         lambda: authority(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1)),
-        "certs.k8s.crt of CN=kubernetes ended on",
+        "certs.k8s.crt (CN=kubernetes) expired on",
     ),
-    "a CA of the future": (
+    "not yet valid": (
         lambda: authority(begin=NOW + timedelta(days=2)),
-        "certs.k8s.crt of CN=kubernetes is not valid before",
+        "certs.k8s.crt (CN=kubernetes) is not valid before",
     ),
-    "no CA": (lambda: authority(is_ca=False), "certs.k8s.crt of CN=kubernetes is not that of a CA"),
-    "nothing about being a CA": (lambda: authority(is_ca=None), "is not that of a CA"),
-    "a CA that signs no certificates": (lambda: authority(signs=False), "is not that of a CA"),
-    "a CA of servers alone": (
+    "not a CA": (lambda: authority(is_ca=False), "certs.k8s.crt (CN=kubernetes) is not a CA certificate"),
+    "no basic constraints": (lambda: authority(is_ca=None), "is not a CA certificate"),
+    "cannot sign certificates": (lambda: authority(signs=False), "is not a CA certificate"),
+    "server auth only": (
         lambda: authority(usages=[ExtendedKeyUsageOID.SERVER_AUTH]),
-        "certs.k8s.crt of CN=kubernetes may not sign for both servers and clients",
+        "certs.k8s.crt (CN=kubernetes) does not allow both server and client authentication",
     ),
-    "an intermediate": (
+    "intermediate": (
         lambda: authority(issuer=ec.generate_private_key(ec.SECP256R1())),
-        "was signed by another CA; Talos takes no intermediate",
+        "is an intermediate CA, which Talos does not support",
     ),
-    "a chain": (
+    "chain": (
         lambda: replace(one := authority(), crt=one.crt + authority().crt),
-        "holds 2 certificates; Talos takes one CA that signed itself, and no chain; leave only the one that belongs to",
+        "contains 2 certificates, but Talos requires one self-signed CA and no chain; keep only the one that matches",
     ),
-    "RSA of 1024 bits": (
+    "1024-bit RSA": (
         lambda: authority(rsa.generate_private_key(65537, 1024)),
-        "certs.k8s.key is an RSA key of 1024 bits; 2048 are the least; replace the key where it is in use first",
+        "certs.k8s.key is a 1024-bit RSA key, and the minimum is 2048; replace the key on the source cluster first",
     ),
-    "a curve that Go has not": (
+    "curve that Go does not support": (
         lambda: authority(ec.generate_private_key(ec.SECP256K1())),
-        "certs.k8s.key is on the curve secp256k1; Talos takes P-256, P-384 and P-521",
+        "certs.k8s.key uses the curve secp256k1; Talos supports P-256, P-384 and P-521",
     ),
-    "an encrypted key": (
+    "encrypted PKCS8 key": (
         lambda: encrypted(authority(), PrivateFormat.PKCS8),
         "certs.k8s.key is encrypted with a passphrase; decrypt it",
     ),
-    "an encrypted key of the old form": (
+    "encrypted traditional key": (
         lambda: encrypted(authority(), PrivateFormat.TraditionalOpenSSL),
         "certs.k8s.key is encrypted with a passphrase; decrypt it",
     ),
-    "no key in the text": (lambda: replace(authority(), key="hello"), "certs.k8s.key holds no private key in PEM form"),
+    "no key": (lambda: replace(authority(), key="hello"), "certs.k8s.key contains no PEM private key"),
     "two keys": (
         lambda: replace(one := authority(), key=one.key + authority().key),
-        "certs.k8s.key holds 2 private keys, not one",
+        "certs.k8s.key contains 2 private keys, not one",
     ),
-    "a DSA key": (lambda: replace(authority(), key=dsa_key()), "it is neither an RSA, an EC nor an Ed25519 key"),
-    "a broken certificate": (
+    "DSA key": (lambda: replace(authority(), key=dsa_key()), "it is not an RSA, EC or Ed25519 key"),
+    "corrupt certificate": (
         lambda: replace(authority(), crt="-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
-        "certs.k8s.crt is no certificate: it cannot be read",
+        "certs.k8s.crt is not a valid certificate: it cannot be parsed",
     ),
 }
 
@@ -144,66 +144,70 @@ def dsa_key() -> str:
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
 
 
-@pytest.mark.parametrize("case", WRONG)
-def test_a_ca_that_cannot_serve_is_refused_by_its_place(bundle: Bundle, case: str) -> None:
-    make, message = WRONG[case]
-    (said,) = refusals(replace(bundle, k8s=make()))
-    assert message in said
+@pytest.mark.parametrize("case", INVALID_CAS)
+def test_unusable_ca_is_rejected_with_its_path(bundle: Bundle, case: str) -> None:
+    make, message = INVALID_CAS[case]
+    (error,) = import_errors(replace(bundle, k8s=make()))
+    assert message in error
 
 
-def test_a_file_of_another_kind_is_said_once() -> None:
+def test_unrelated_file_gives_a_single_error() -> None:
     for text in ("", "- a\n", "context: a\n", "machine: {token: hunter2}\ncluster: {id: a}\n"):
         with pytest.raises(RefusedSecrets) as caught:
             import_secrets_yaml(text)
-        (said,) = caught.value.findings
-        assert said.message.startswith("holds no machine secrets: ")
+        (error,) = caught.value.findings
+        assert error.message.startswith("contains no machine secrets: ")
 
 
 @pytest.mark.parametrize("name", ["etcd", "k8s", "k8s_aggregator", "os"])
-def test_every_ca_is_asked_the_same(bundle: Bundle, name: str) -> None:
+def test_every_ca_is_checked_for_expiry(bundle: Bundle, name: str) -> None:
     expired = authority(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1))
     changed = {"etcd": replace(bundle, etcd=expired), "k8s": replace(bundle, k8s=expired)}
     changed |= {"k8s_aggregator": replace(bundle, k8s_aggregator=expired), "os": replace(bundle, os=expired)}
-    (said,) = refusals(changed[name])
-    assert said.startswith(f"certs.{name.replace('_', '')}.crt ") and " ended on " in said
+    (error,) = import_errors(changed[name])
+    assert error.startswith(f"certs.{name.replace('_', '')}.crt ") and " expired on " in error
 
 
 @pytest.mark.parametrize(
     "token", ["ABCDEF.0123456789abcdef", "abcdef.0123", "abcdef0123456789abcdef", "abcdef.0123456789abcdef\n"]
 )
-def test_a_bootstrap_token_has_its_form(bundle: Bundle, token: str) -> None:
-    (said,) = refusals(replace(bundle, bootstrap_token=token))
-    assert said.startswith("secrets.bootstraptoken is no bootstrap token: six characters, a dot and sixteen more")
+def test_malformed_bootstrap_token_is_rejected(bundle: Bundle, token: str) -> None:
+    (error,) = import_errors(replace(bundle, bootstrap_token=token))
+    assert error.startswith(
+        "secrets.bootstraptoken is not a valid bootstrap token: expected 6 characters, a dot and 16"
+    )
 
 
-def test_a_key_for_encryption_at_rest_has_its_size(bundle: Bundle) -> None:
+def test_short_encryption_key_or_cluster_secret_is_rejected(bundle: Bundle) -> None:
     short = base64.b64encode(bytes(16)).decode()
-    (said,) = refusals(replace(bundle, secretbox_encryption_secret=short))
-    assert said.startswith("secrets.secretboxencryptionsecret is not base64 of 32 bytes")
-    (said,) = refusals(replace(bundle, cluster_secret=short))
-    assert said.startswith("cluster.secret is not base64 of 32 bytes")
+    (error,) = import_errors(replace(bundle, secretbox_encryption_secret=short))
+    assert error.startswith("secrets.secretboxencryptionsecret must be 32 bytes encoded in base64")
+    (error,) = import_errors(replace(bundle, cluster_secret=short))
+    assert error.startswith("cluster.secret must be 32 bytes encoded in base64")
 
 
-def test_an_aescbc_key_alone_would_reach_no_machine(bundle: Bundle) -> None:
+def test_secretbox_must_be_the_only_encryption_key(bundle: Bundle) -> None:
     secret = bundle.secretbox_encryption_secret
-    (said,) = refusals(replace(bundle, secretbox_encryption_secret="", aescbc_encryption_secret=secret))
-    assert "is the only key for encryption at rest, and Talos writes none of its kind" in said
-    assert "in a patch: cluster.aescbcEncryptionSecret" in said
-    (said,) = refusals(replace(bundle, aescbc_encryption_secret=secret))
-    assert "Talos takes one of the two" in said
-    (said,) = refusals(replace(bundle, secretbox_encryption_secret=""))
-    assert said.startswith("secrets.secretboxencryptionsecret is missing")
+    (error,) = import_errors(replace(bundle, secretbox_encryption_secret="", aescbc_encryption_secret=secret))
+    assert "is the only encryption-at-rest key, but Talos does not write AES-CBC keys" in error
+    assert "in a patch: cluster.aescbcEncryptionSecret" in error
+    (error,) = import_errors(replace(bundle, aescbc_encryption_secret=secret))
+    assert "Talos accepts only one of them" in error
+    (error,) = import_errors(replace(bundle, secretbox_encryption_secret=""))
+    assert error.startswith("secrets.secretboxencryptionsecret is missing")
 
 
-def test_kubernetes_signs_no_tokens_with_ed25519(bundle: Bundle) -> None:
+def test_ed25519_service_account_key_is_rejected(bundle: Bundle) -> None:
     key = KeyPair("", write_key(ed25519.Ed25519PrivateKey.generate()))
-    (said,) = refusals(replace(bundle, k8s_service_account=key))
-    assert said.startswith("certs.k8sserviceaccount.key is an Ed25519 key, with which Kubernetes signs no tokens")
+    (error,) = import_errors(replace(bundle, k8s_service_account=key))
+    assert error.startswith("certs.k8sserviceaccount.key is an Ed25519 key, which Kubernetes cannot sign tokens with")
 
 
-def test_everything_wrong_is_said_at_once(bundle: Bundle) -> None:
-    said = refusals(replace(bundle, k8s=authority(is_ca=False), etcd=KeyPair("", ""), bootstrap_token="hunter-2"))
-    assert [each.split(" ")[0] for each in said] == [
+def test_all_errors_are_reported_together(bundle: Bundle) -> None:
+    errors = import_errors(
+        replace(bundle, k8s=authority(is_ca=False), etcd=KeyPair("", ""), bootstrap_token="hunter-2")
+    )
+    assert [message.split(" ")[0] for message in errors] == [
         "certs.etcd.crt",
         "certs.etcd.key",
         "secrets.bootstraptoken",
@@ -219,12 +223,12 @@ def test_everything_wrong_is_said_at_once(bundle: Bundle) -> None:
         ed25519.Ed25519PrivateKey.generate,
     ],
 )
-def test_keys_of_pkcs8_are_converted(bundle: Bundle, make: Callable[[], Signer]) -> None:
-    made = authority(make())
-    pkcs8 = read_key(made.key).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
+def test_pkcs8_keys_are_converted(bundle: Bundle, make: Callable[[], Signer]) -> None:
+    ca = authority(make())
+    pkcs8 = read_key(ca.key).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     assert header(pkcs8) == "PRIVATE KEY"
-    imported = import_secrets_yaml(write_secrets_yaml(replace(bundle, k8s=replace(made, key=pkcs8))))
-    assert imported.is_converted and imported.bundle == replace(bundle, k8s=made)
+    imported = import_secrets_yaml(write_secrets_yaml(replace(bundle, k8s=replace(ca, key=pkcs8))))
+    assert imported.is_converted and imported.bundle == replace(bundle, k8s=ca)
 
 
 PARAMETERS = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"
@@ -242,20 +246,22 @@ PARAMETERS = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAM
         lambda pair: replace(pair, key=f"a word before\n{pair.key}"),
     ],
 )
-def test_what_openssl_and_windows_put_around_is_left_out(bundle: Bundle, change: Callable[[KeyPair], KeyPair]) -> None:
+def test_surrounding_text_and_crlf_are_stripped(bundle: Bundle, change: Callable[[KeyPair], KeyPair]) -> None:
     imported = import_secrets_yaml(write_secrets_yaml(replace(bundle, k8s=change(bundle.k8s))))
     assert imported.is_converted and imported.bundle == bundle
 
 
-def test_a_curve_that_is_written_out_gets_its_name(bundle: Bundle) -> None:
-    """Go reads a key only where the curve has its name; this one is from `openssl ec -param_enc explicit`."""
-    imported = import_secrets_yaml(write_secrets_yaml(replace(bundle, k8s_service_account=KeyPair("", WRITTEN_OUT))))
+def test_explicit_curve_is_converted_to_named_curve(bundle: Bundle) -> None:
+    """Go parses only keys with a named curve. This key comes from `openssl ec -param_enc explicit`."""
+    imported = import_secrets_yaml(
+        write_secrets_yaml(replace(bundle, k8s_service_account=KeyPair("", EXPLICIT_CURVE_KEY)))
+    )
     key = imported.bundle.k8s_service_account.key
-    assert imported.is_converted and len(key) < len(WRITTEN_OUT)
-    assert read_key(key).public_key() == read_key(WRITTEN_OUT).public_key()
+    assert imported.is_converted and len(key) < len(EXPLICIT_CURVE_KEY)
+    assert read_key(key).public_key() == read_key(EXPLICIT_CURVE_KEY).public_key()
 
 
-WRITTEN_OUT = """-----BEGIN EC PRIVATE KEY-----
+EXPLICIT_CURVE_KEY = """-----BEGIN EC PRIVATE KEY-----
 MIIBaAIBAQQg7P5aQWfILMC/MvgNBSLZbHZpgZn3B18bWnElakA0+NSggfowgfcC
 AQEwLAYHKoZIzj0BAQIhAP////8AAAABAAAAAAAAAAAAAAAA////////////////
 MFsEIP////8AAAABAAAAAAAAAAAAAAAA///////////////8BCBaxjXYqjqT57Pr
@@ -268,38 +274,38 @@ AaMpQmtjpdD1vCFDp3kTVJaqz8Z8XbGlxKj4vA==
 """
 
 
-def test_a_ca_that_ends_within_a_year_is_told_with_its_end(bundle: Bundle) -> None:
+def test_ca_expiring_within_a_year_gets_a_warning(bundle: Bundle) -> None:
     end = NOW + timedelta(days=20)
-    (said,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, etcd=authority(end=end)))).warnings
-    assert said.message == f"certs.etcd.crt ends on {end:%Y-%m-%d}, within a year"
+    (warning,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, etcd=authority(end=end)))).warnings
+    assert warning.message == f"certs.etcd.crt expires on {end:%Y-%m-%d}, within a year"
 
 
 @pytest.mark.parametrize("name", ["etcd", "k8s_aggregator"])
-def test_a_ca_that_is_kubernetes_too_is_warned_of_though_it_was_renewed(bundle: Bundle, name: str) -> None:
+def test_shared_ca_gets_a_warning_even_after_renewal(bundle: Bundle, name: str) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     pairs: dict[str, Any] = {"k8s": authority(key), name: authority(key, end=NOW + 5 * YEAR)}
-    (said,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, **pairs))).warnings
-    assert "certs.k8s.crt" in said.message and PLACES[f"{name}.crt"] in said.message
+    (warning,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, **pairs))).warnings
+    assert "certs.k8s.crt" in warning.message and PLACES[f"{name}.crt"] in warning.message
 
 
-def test_cas_of_one_name_with_keys_of_their_own_are_two(bundle: Bundle) -> None:
+def test_cas_with_same_subject_but_different_keys_are_distinct(bundle: Bundle) -> None:
     pairs: dict[str, Any] = {name: authority() for name in ("k8s", "etcd", "os")}
     assert import_secrets_yaml(write_secrets_yaml(replace(bundle, **pairs))).warnings == ()
 
 
 @pytest.mark.parametrize("name", ["etcd", "k8s", "k8s_aggregator"])
-def test_the_ca_of_talos_is_no_other(bundle: Bundle, name: str) -> None:
+def test_shared_talos_ca_is_rejected(bundle: Bundle, name: str) -> None:
     shared: dict[str, Any] = {name: bundle.os}
-    (said,) = refusals(replace(bundle, **shared))
-    assert said.startswith(f"certs.os.crt is the CA of {PLACES[f'{name}.crt']} too")
+    (error,) = import_errors(replace(bundle, **shared))
+    assert error.startswith(f"certs.os.crt is the same CA as {PLACES[f'{name}.crt']},")
 
 
-def test_an_encrypted_file_is_told_from_a_broken_one(bundle: Bundle) -> None:
-    with pytest.raises(RefusedSecrets, match="is encrypted by SOPS"):
+def test_sops_encrypted_file_is_recognized(bundle: Bundle) -> None:
+    with pytest.raises(RefusedSecrets, match="is encrypted with SOPS"):
         import_secrets_yaml("cluster: {id: 'ENC[AES256_GCM,data:x]'}\nsops: {version: 3.9.0}\n")
 
 
 @pytest.mark.parametrize("text", ["", "[]", "a", "a: [", "---\na: 1\n---\nb: 1\n", "&a [*a]"])
-def test_a_file_that_is_no_secrets_file_is_refused(text: str) -> None:
+def test_file_without_secrets_is_rejected(text: str) -> None:
     with pytest.raises(RefusedSecrets):
         import_secrets_yaml(text)

@@ -1,4 +1,4 @@
-"""Reading what can be read, so that all the rest of a configuration can be looked at."""
+"""Lenient parsing drops invalid keys and values, so that the rest of a config can be checked."""
 
 from dataclasses import replace
 from typing import Any
@@ -13,23 +13,25 @@ PATCH = (
 )
 
 
-def test_keys_and_values_that_cannot_be_read_are_left_out() -> None:
+def test_invalid_keys_and_values_are_dropped() -> None:
     args = arguments(PATCH)
     with pytest.raises(ConfigError):
         generate_configuration(args)
-    read = parse_configuration(generate_configuration(replace(args, lenient=True)))
-    found: dict[str, Any] = {name: read.find("machine", name) for name in ("install", "nothing", "nodeLabels", "type")}
-    assert found["install"]["disk"] == "/dev/vda" and not found["install"].get("wipe")
-    assert found["nodeLabels"]["d"] == "e"
-    assert (found["nothing"], found["type"]) == (None, "controlplane")
+    configuration = parse_configuration(generate_configuration(replace(args, lenient=True)))
+    machine: dict[str, Any] = {
+        name: configuration.find("machine", name) for name in ("install", "nothing", "nodeLabels", "type")
+    }
+    assert machine["install"]["disk"] == "/dev/vda" and not machine["install"].get("wipe")
+    assert machine["nodeLabels"]["d"] == "e"
+    assert (machine["nothing"], machine["type"]) == (None, "controlplane")
 
 
-def test_a_release_leaves_out_what_it_does_not_know() -> None:
+def test_keys_from_newer_releases_are_dropped() -> None:
     text = "machine: {install: {grubUseUKICmdline: true, disk: /dev/vda}}\n"
     assert parse_configuration(text, "v1.11.6", lenient=True).find("machine", "install") == {"disk": "/dev/vda"}
 
 
-def test_what_is_no_configuration_at_all_is_refused_all_the_same() -> None:
+def test_text_that_is_not_a_config_is_still_rejected() -> None:
     for text in ("a: [", "- a\n", "apiVersion: v1alpha1\nkind: Nothing\n", ""):
         with pytest.raises(ConfigError):
             parse_configuration(text, lenient=True)

@@ -1,4 +1,4 @@
-"""What later patches do to what is there, beyond the recorded cases."""
+"""Patch merge rules that the recorded cases do not cover."""
 
 import re
 
@@ -19,18 +19,18 @@ VOLUME = """
 """
 
 
-def test_a_patch_that_does_not_mention_provisioning_takes_its_selector_and_smallest_size() -> None:
+def test_patch_without_provisioning_clears_selector_and_min_size() -> None:
     other = "\n    apiVersion: v1alpha1\n    kind: UserVolumeConfig\n    name: data\n    filesystem: {type: xfs}\n"
     volume = values(configured(VOLUME, other), "UserVolumeConfig")
     assert volume["provisioning"] == {"grow": True, "maxSize": "20GB"}
 
 
-def test_documents_of_another_name_stay_apart() -> None:
+def test_documents_with_different_names_are_not_merged() -> None:
     configuration = configured(VOLUME, VOLUME.replace("name: data", "name: other"))
     assert [document.name for document in configuration.of_kind("UserVolumeConfig")] == ["data", "other"]
 
 
-def test_interfaces_merge_by_selector_unless_it_says_physical() -> None:
+def test_interfaces_merge_by_selector_unless_physical_is_set() -> None:
     first = "machine: {network: {interfaces: [{deviceSelector: {%s}, dhcp: true}]}}\n"
     second = "machine: {network: {interfaces: [{deviceSelector: {%s}, mtu: 9000}]}}\n"
     for selector, count in (("driver: virtio", 1), ("physical: true", 2)):
@@ -45,13 +45,13 @@ def test_vlans_merge_by_id() -> None:
     assert vlans == [{"routes": [], "vlanId": 5, "dhcp": True, "mtu": 1400}, {"routes": [], "vlanId": 6, "mtu": 1400}]
 
 
-def test_an_empty_text_changes_nothing_but_false_does() -> None:
+def test_false_overrides_but_empty_string_does_not() -> None:
     configuration = configured("machine:\n  install: {disk: '', wipe: true}\n", "machine:\n  install: {wipe: false}\n")
     assert configuration.find("machine", "install", "disk") == "/dev/sda"
     assert configuration.find("machine", "install", "wipe") is False
 
 
-def test_an_empty_label_does_not_replace_one_and_an_argument_does() -> None:
+def test_empty_value_overrides_argument_but_not_label() -> None:
     labels = "machine: {nodeLabels: {zone: '%s'}, kubelet: {extraArgs: {v: '%s'}}}\n"
     configuration = configured(labels % ("a", "4"), labels % ("", ""))
     assert configuration.find("machine", "nodeLabels", "zone") == "a"
@@ -64,15 +64,15 @@ def test_certificates_are_replaced_whole() -> None:
     assert configuration.key_pair("machine", "ca").key == ""
 
 
-def test_the_endpoint_keeps_the_parts_that_a_patch_leaves_out() -> None:
+def test_endpoint_keeps_parts_that_the_patch_omits() -> None:
     patch = "cluster: {controlPlane: {endpoint: 'https://other:7443/path'}}\n"
     configuration = configured(patch, "cluster: {controlPlane: {endpoint: 'https://third'}}\n")
     assert configuration.endpoint == "https://third/path"
 
 
-def test_documents_that_exclude_each_other_are_refused() -> None:
+def test_conflicting_documents_are_rejected() -> None:
     link = "apiVersion: v1alpha1\nkind: %s\nname: eth0\n"
-    with pytest.raises(ConfigError, match="VLANConfig/eth0 and LinkConfig/eth0 exclude each other"):
+    with pytest.raises(ConfigError, match="VLANConfig/eth0 and LinkConfig/eth0 are mutually exclusive"):
         configured(link % "LinkConfig", link % "VLANConfig")
 
 
@@ -89,7 +89,7 @@ def test_patches_do_not_change_each_other_or_later_nodes() -> None:
     assert generated(patch, "machine: {certSANs: [b], nodeLabels: {k: w}}\n") == first
 
 
-def test_a_patch_says_which_one_is_wrong() -> None:
+def test_error_names_the_invalid_patch() -> None:
     with pytest.raises(ConfigError) as caught:
         generated("machine: {certSANs: [a]}\n", "machine: {certSAN: [a]}\n")
     assert str(caught.value).startswith("patch 1: ")
@@ -99,12 +99,12 @@ def test_a_patch_says_which_one_is_wrong() -> None:
     ("patch", "message"),
     [
         ('[{"op":"remove","path":"/machine/nothing"}]', r"operation 0 \(remove /machine/nothing\)"),
-        ('[{"op":"test","path":"/machine/type","value":"worker"}]', "differs from what it tests for"),
-        ('[{"op":"add","path":"/machine/bogus","value":1}]', "machine.bogus is not a key"),
-        ("- op: jump\n  path: /machine\n", "not known"),
+        ('[{"op":"test","path":"/machine/type","value":"worker"}]', "differs from the expected one"),
+        ('[{"op":"add","path":"/machine/bogus","value":1}]', "machine.bogus is an unknown key"),
+        ("- op: jump\n  path: /machine\n", "unknown operation"),
     ],
 )
-def test_a_json_patch_that_does_not_fit_is_refused(patch: str, message: str) -> None:
+def test_inapplicable_json_patch_is_rejected(patch: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         generated(patch, talos_version="v1.11")
 
@@ -124,42 +124,42 @@ def test_json_patches_add_move_copy_and_remove_up_to_contract_1_11() -> None:
 @pytest.mark.parametrize(
     "endpoint", ["http://a:6443", "https://:6443", "https://a:0", "https://a:x", "a", "https://fd00::1:6443"]
 )
-def test_a_cluster_endpoint_must_be_an_https_url(endpoint: str) -> None:
+def test_cluster_endpoint_must_be_an_https_url(endpoint: str) -> None:
     with pytest.raises(ConfigError, match="cluster_endpoint is invalid"):
         check_cluster_endpoint(endpoint)
 
 
 @pytest.mark.parametrize("version", ["", "v1", "one", "v1.x", "1.13-alpha"])
-def test_a_talos_version_must_be_one(version: str) -> None:
+def test_malformed_talos_version_is_rejected(version: str) -> None:
     with pytest.raises(ConfigError, match=re.escape(f'"{version}" is not a Talos version')):
         generated(talos_version=version)
 
 
-def test_a_contract_before_1_8_is_not_known() -> None:
+def test_contract_before_1_8_is_rejected() -> None:
     with pytest.raises(ConfigError, match=r"contract v1.7 is older than v1.8"):
         generated(talos_version="v1.7.0")
 
 
 @pytest.mark.parametrize("patch", ["", "machine:{token:hush}", "@hush"])
-def test_a_patch_in_one_word_is_taken_for_a_file_and_not_shown(patch: str) -> None:
+def test_single_word_patch_is_rejected_without_quoting_it(patch: str) -> None:
     with pytest.raises(ConfigError, match="no such file") as caught:
         generated(patch)
     assert "hush" not in str(caught.value)
 
 
-def test_a_rule_of_a_later_patch_replaces_the_last_of_its_image() -> None:
+def test_image_rule_replaces_last_rule_for_same_image() -> None:
     head = "apiVersion: v1alpha1\nkind: ImageVerificationConfig\nrules:\n"
     first = head + "  - {image: a/*, skip: true}\n  - {image: a/*, deny: true}\n  - {image: b/*, skip: true}\n"
-    found = values(
+    verification = values(
         configured(first, head + "  - {image: a/*, keyless: {issuer: i, subject: s}}\n"), "ImageVerificationConfig"
     )
-    kinds = [tuple(set(rule) - {"image"}) for rule in found["rules"]]
+    kinds = [tuple(set(rule) - {"image"}) for rule in verification["rules"]]
     assert kinds == [("skip",), ("keyless",), ("skip",)]
 
 
 @pytest.mark.parametrize("value", ["{a: 2024-01-01}", "{a: {1: b}}"])
-def test_nothing_can_be_patched_after_what_talos_cannot_copy(value: str) -> None:
+def test_uncopyable_value_blocks_later_patches(value: str) -> None:
     patch = f"machine: {{kubelet: {{extraConfig: {value}}}}}\n"
     generated(patch)
-    with pytest.raises(ConfigError, match="cannot stand before another patch"):
+    with pytest.raises(ConfigError, match="cannot apply a patch after one with an unquoted date"):
         generated(patch, "machine: {token: a}\n")

@@ -1,4 +1,4 @@
-"""Secrets that are made, read, and given to clients."""
+"""Generating and parsing cluster secrets, and creating client configs from them."""
 
 import ssl
 from base64 import b64decode, b64encode
@@ -61,7 +61,7 @@ def secrets_yaml(bundle: Bundle) -> dict[str, Any]:
         ("k8s_aggregator", ec.EllipticCurvePrivateKey, "EC PRIVATE KEY", ""),
     ],
 )
-def test_each_ca_has_the_key_and_the_name_that_talos_gives_it(
+def test_ca_key_types_and_subjects_match_talos(
     bundle: Bundle, name: str, kind: type, pem: str, organization: str
 ) -> None:
     pair: KeyPair = getattr(bundle, name)
@@ -74,7 +74,7 @@ def test_each_ca_has_the_key_and_the_name_that_talos_gives_it(
     assert ca.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
 
 
-def test_the_service_account_has_an_rsa_key_from_contract_1_7_on(bundle: Bundle) -> None:
+def test_service_account_key_is_rsa_from_contract_1_7(bundle: Bundle) -> None:
     key = read_key(bundle.k8s_service_account.key)
     assert isinstance(key, rsa.RSAPrivateKey)
     assert key.key_size == 4096
@@ -82,12 +82,12 @@ def test_the_service_account_has_an_rsa_key_from_contract_1_7_on(bundle: Bundle)
     assert isinstance(old, ec.EllipticCurvePrivateKey)
 
 
-def test_nothing_secret_is_shown(bundle: Bundle) -> None:
+def test_repr_contains_no_secrets(bundle: Bundle) -> None:
     assert repr(bundle) == f"Bundle(cluster_id={bundle.cluster_id!r})"
     assert repr(bundle.os) == "KeyPair()"
 
 
-def test_a_client_certificate_is_for_the_administrator_and_signed_by_the_ca(bundle: Bundle) -> None:
+def test_client_certificate_is_admin_and_signed_by_ca(bundle: Bundle) -> None:
     now = datetime(2030, 1, 1, tzinfo=UTC)
     pair = client_certificate(bundle.os, now=now)
     client = certificate(pair.crt)
@@ -97,7 +97,7 @@ def test_a_client_certificate_is_for_the_administrator_and_signed_by_the_ca(bund
     assert header(pair.key) == "ED25519 PRIVATE KEY"
 
 
-def test_a_talosconfig_names_the_cluster_its_endpoints_and_the_client(bundle: Bundle) -> None:
+def test_talosconfig_has_cluster_endpoints_and_client(bundle: Bundle) -> None:
     client = client_certificate(bundle.os)
     (config,) = load(talosconfig("demo", bundle.os.crt, client, ["10.0.0.1"], ["10.0.0.2"]))
     assert config["context"] == "demo"
@@ -110,7 +110,7 @@ def test_a_talosconfig_names_the_cluster_its_endpoints_and_the_client(bundle: Bu
     }
 
 
-def test_a_kubeconfig_has_the_endpoint_and_a_client_of_the_masters(bundle: Bundle) -> None:
+def test_kubeconfig_has_endpoint_and_system_masters_client(bundle: Bundle) -> None:
     (config,) = load(kubeconfig("demo", "https://192.168.1.120:6443", bundle))
     assert config["clusters"][0]["cluster"]["server"] == "https://192.168.1.120:6443"
     client = certificate(b64decode(config["users"][0]["user"]["client-certificate-data"]).decode())
@@ -119,11 +119,11 @@ def test_a_kubeconfig_has_the_endpoint_and_a_client_of_the_masters(bundle: Bundl
     assert config["current-context"] == "admin@demo"
 
 
-def test_python_trusts_what_the_os_ca_signs(bundle: Bundle) -> None:
+def test_python_ssl_loads_the_talos_ca(bundle: Bundle) -> None:
     ssl.create_default_context(cadata=bundle.os.crt)
 
 
-def test_a_secrets_file_becomes_the_same_bundle(bundle: Bundle) -> None:
+def test_secrets_file_round_trips(bundle: Bundle) -> None:
     assert read_secrets_yaml(dump([secrets_yaml(bundle)])) == bundle
 
 
@@ -131,7 +131,7 @@ def test_a_secrets_file_becomes_the_same_bundle(bundle: Bundle) -> None:
     ("path", "value", "message"),
     [
         (("cluster", "id"), None, "cluster.id is missing"),
-        (("cluster", "secret"), 5, "cluster.secret must be text"),
+        (("cluster", "secret"), 5, "cluster.secret must be a string"),
         (("secrets", "bootstraptoken"), "", "secrets.bootstraptoken is missing"),
         (("secrets", "secretboxencryptionsecret"), None, "exactly one of secrets.secretboxencryptionsecret"),
         (("secrets", "aescbcencryptionsecret"), "x", "exactly one of secrets.secretboxencryptionsecret"),
@@ -139,11 +139,15 @@ def test_a_secrets_file_becomes_the_same_bundle(bundle: Bundle) -> None:
         (("certs", "etcd"), None, "certs.etcd.crt is missing; certs.etcd.key is missing"),
         (("certs", "k8s", "key"), None, "certs.k8s.key is missing"),
         (("certs", "k8s", "crt"), "***", "certs.k8s.crt is not base64"),
-        (("certs", "os", "crt"), encoded("text"), "certs.os.crt is no certificate"),
-        (("certs", "k8sserviceaccount", "key"), encoded("text"), "certs.k8sserviceaccount.key is no private key"),
+        (("certs", "os", "crt"), encoded("text"), "certs.os.crt is not a valid certificate"),
+        (
+            ("certs", "k8sserviceaccount", "key"),
+            encoded("text"),
+            "certs.k8sserviceaccount.key is not a valid Talos private key",
+        ),
     ],
 )
-def test_what_a_secrets_file_lacks_is_said(bundle: Bundle, path: tuple[str, ...], value: Any, message: str) -> None:
+def test_missing_or_invalid_secret_is_reported(bundle: Bundle, path: tuple[str, ...], value: Any, message: str) -> None:
     content = secrets_yaml(bundle)
     part = content
     for key in path[:-1]:
@@ -153,16 +157,16 @@ def test_what_a_secrets_file_lacks_is_said(bundle: Bundle, path: tuple[str, ...]
         read_secrets_yaml(dump([content]))
 
 
-def test_a_key_must_stand_under_the_header_of_its_type(bundle: Bundle) -> None:
+def test_pem_header_must_name_the_key_type(bundle: Bundle) -> None:
     content = secrets_yaml(bundle)
     key = read_key(bundle.k8s.key)
     untyped = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
     content["certs"]["k8s"]["key"] = encoded(untyped)
-    with pytest.raises(ConfigError, match="is no private key for Talos: its PEM header"):
+    with pytest.raises(ConfigError, match="is not a valid Talos private key: its PEM header"):
         read_secrets_yaml(dump([content]))
 
 
-def test_all_problems_of_a_secrets_file_are_told_at_once_without_its_values(bundle: Bundle) -> None:
+def test_all_problems_are_reported_together_without_values(bundle: Bundle) -> None:
     content = secrets_yaml(bundle)
     content["certs"] = {"os": {"crt": "c2VjcmV0", "key": "c2VjcmV0"}}
     del content["cluster"]
@@ -173,6 +177,6 @@ def test_all_problems_of_a_secrets_file_are_told_at_once_without_its_values(bund
 
 
 @pytest.mark.parametrize("text", ["", "[]", "a", "a: [", "---\na: 1\n---\nb: 1\n"])
-def test_a_file_that_is_no_secrets_file_is_refused(text: str) -> None:
+def test_file_without_secrets_is_rejected(text: str) -> None:
     with pytest.raises(ConfigError):
         read_secrets_yaml(text)

@@ -1,10 +1,10 @@
-"""URLs as Go reads and writes them."""
+"""URL parsing and formatting, which must match Go's net/url."""
 
 import pytest
 
 from talos_stacks.machinery.urls import go_url
 
-WRITTEN = {
+NORMALIZED = {
     "https://x/a b": "https://x/a%20b",
     "https://x/ä": "https://x/%C3%A4",
     "https://ü.example/": "https://%C3%BC.example/",
@@ -21,20 +21,20 @@ WRITTEN = {
     "a b": "a%20b",
     "x/a:b": "x/a:b",
 }
-REFUSED = ["https://x/%zz", "http://x:y", "https://u:p w@x/", "https://%41/", "https://[::1", ":a", "http://a:1:2"]
+INVALID = ["https://x/%zz", "http://x:y", "https://u:p w@x/", "https://%41/", "https://[::1", ":a", "http://a:1:2"]
 
 
-@pytest.mark.parametrize(("text", "written"), WRITTEN.items())
-def test_a_url_is_written_as_go_writes_it(text: str, written: str) -> None:
+@pytest.mark.parametrize(("text", "written"), NORMALIZED.items())
+def test_url_is_formatted_as_in_go(text: str, written: str) -> None:
     assert go_url(text).text == written
     assert go_url(written).text == written
 
 
-@pytest.mark.parametrize("text", REFUSED)
-def test_what_go_cannot_read_is_refused(text: str) -> None:
+@pytest.mark.parametrize("text", INVALID)
+def test_url_that_go_cannot_parse_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="a URL"):
         go_url(text)
 
 
-def test_a_part_that_is_said_later_counts() -> None:
+def test_merge_prefers_parts_of_the_later_url() -> None:
     assert go_url("https://x:1/a?b#c").merged(go_url("http://y/d")).text == "http://y/d?b#c"

@@ -1,4 +1,4 @@
-"""What a machine of Talos 1.14 refuses of the documents for Kubernetes and the cluster, alone and together."""
+"""Talos 1.14 validation of the Kubernetes and cluster documents, individually and in combination."""
 
 import re
 
@@ -41,57 +41,65 @@ VALID = [
     ("KubeletConfig", "{image: a, config: {maxPods: 5}}"),
 ]
 INVALID = [
-    ("DiscoveryIdentityConfig", "{clusterID: a, clusterSecret: YWJj}", "clusterSecret is not base64 of 32 bytes"),
+    (
+        "DiscoveryIdentityConfig",
+        "{clusterID: a, clusterSecret: YWJj}",
+        "clusterSecret must be 32 bytes encoded in base64",
+    ),
     (
         "DiscoveryServiceConfig",
         "{name: a, endpoint: 'ftp://a'}",
         "endpoint must be an http, https or grpc URL with a host",
     ),
-    ("KubeAPIServerCAConfig", "{acceptedCAs: [a]}", "acceptedCAs[0] holds nothing in PEM form"),
+    ("KubeAPIServerCAConfig", "{acceptedCAs: [a]}", "acceptedCAs[0] contains no PEM data"),
     (
         "KubeAPIServerCAConfig",
         "{issuingCA: {cert: a}}",
-        "issuingCA.cert is no certificate: its PEM header must be CERTIFICATE",
+        "issuingCA.cert is not a valid certificate: its PEM header must be CERTIFICATE",
     ),
     ("KubeAPIServerConfig", "{extraArgs: {}}", "image is missing"),
     (
         "KubeAPIServerConfig",
         "{image: a, extraArgs: {oidc-client-id: a}}",
-        "extraArgs: oidc-client-id is for a KubeAuthenticationConfig document to say",
+        "extraArgs: oidc-client-id must be configured in a KubeAuthenticationConfig document",
     ),
     (
         "KubeAPIServerConfig",
         "{image: a, extraArgs: {authorization-mode: a}}",
-        "extraArgs: authorization-mode is for a KubeAuthorizerConfig document to say",
+        "extraArgs: authorization-mode must be configured in a KubeAuthorizerConfig document",
     ),
     ("KubeAdmissionControlConfig", "{configuration: {a: b}}", "name is missing"),
     ("KubeAggregatorCAConfig", "{acceptedCAs: []}", "issuingCA is missing"),
-    ("KubeAuthorizerConfig", "{name: a, type: b}", 'type "b" is none of Node, RBAC, Webhook'),
+    ("KubeAuthorizerConfig", "{name: a, type: b}", 'type "b" must be one of Node, RBAC, Webhook'),
     ("KubeAuthorizerConfig", "{name: a, type: Webhook}", "webhook is missing"),
-    ("KubeClusterConfig", "{clusterName: a}", "endpoint is wrong: it has no host"),
+    ("KubeClusterConfig", "{clusterName: a}", "endpoint is invalid: it has no host"),
     (
         "KubeControllerManagerConfig",
         "{image: a, resources: {limits: {disk: 1}}}",
-        'resources.limits: "disk" is neither memory nor cpu',
+        'resources.limits: "disk" must be memory or cpu',
     ),
     ("KubeEtcdEncryptionConfig", "{config: {}}", "config is missing"),
     ("KubeExternalManifestConfig", "{name: a, url: 'file:///a'}", "url must be an http or https URL"),
     ("KubeFlannelCNIConfig", "{backendPort: 1}", "backendType is missing"),
-    ("KubeInlineManifestConfig", "{name: A}", 'name "A" must be a name of lower-case letters, digits, - and .'),
+    (
+        "KubeInlineManifestConfig",
+        "{name: A}",
+        'name "A" must be a DNS subdomain name: lowercase letters, digits, - and .',
+    ),
     (
         "KubeNetworkConfig",
         "{podSubnets: [10.0.0.0/16]}",
-        "serviceSubnets must be one subnet, or one of IPv4 and one of IPv6",
+        "serviceSubnets must have one subnet, or one IPv4 and one IPv6 subnet",
     ),
     (
         "KubeNetworkConfig",
         "{podSubnets: [10.1.0.0/8], serviceSubnets: [10.0.0.0/12]}",
-        'podSubnets: "10.1.0.0/8" is no subnet',
+        'podSubnets: "10.1.0.0/8" is not a valid subnet',
     ),
     (
         "KubeNetworkConfig",
         "{podSubnets: [10.0.0.0/26], serviceSubnets: [10.0.0.0/12]}",
-        'podSubnets: "10.0.0.0/26" must be from /8 to /24, of which each node gets a /24',
+        'podSubnets: "10.0.0.0/26" must be from /8 to /24, because each node gets a /24',
     ),
     (
         "KubeNetworkConfig",
@@ -111,21 +119,25 @@ INVALID = [
     (
         "KubeNetworkConfig",
         "{podSubnets: [10.0.0.0/16, 'fd00::/48'], serviceSubnets: [10.0.0.0/12]}",
-        "serviceSubnets must be as many as podSubnets",
+        "serviceSubnets must have as many entries as podSubnets",
     ),
     ("KubeNodeConfig", "{skipNodeRegistration: true, labels: {a/b/c: d}}", 'labels: "a/b/c" has more than one slash'),
     (
         "KubeNodeConfig",
         "{skipNodeRegistration: true, taints: {a: Never}}",
-        'taints: the effect "Never" of a is none of NoSchedule, PreferNoSchedule, NoExecute',
+        'taints: the effect "Never" of a must be one of NoSchedule, PreferNoSchedule, NoExecute',
     ),
     ("KubePrismConfig", "{port: 65536}", "port must be from 1 to 65535"),
-    ("KubeProxyConfig", "{image: a, mode: fast}", 'mode "fast" is none of nftables, iptables, ipvs'),
+    ("KubeProxyConfig", "{image: a, mode: fast}", 'mode "fast" must be one of nftables, iptables, ipvs'),
     ("KubeSchedulerConfig", "{config: {a: b}}", "image is missing"),
-    ("KubeServiceAccountConfig", "{issuer: {issuerURL: 'https://a'}}", "issuer.privateKey is no private key for Talos"),
+    (
+        "KubeServiceAccountConfig",
+        "{issuer: {issuerURL: 'https://a'}}",
+        "issuer.privateKey is not a valid Talos private key",
+    ),
     ("KubeStaticPodConfig", "{name: a}", "pod is missing"),
-    ("KubeTalosAPIAccessConfig", "{allowedRoles: [root]}", 'allowedRoles: "root" is no role'),
-    ("KubeletConfig", "{image: a, config: {port: 1}}", "config: port is Talos's own"),
+    ("KubeTalosAPIAccessConfig", "{allowedRoles: [root]}", 'allowedRoles: "root" is not a Talos API role'),
+    ("KubeletConfig", "{image: a, config: {port: 1}}", "config: port is reserved by Talos"),
 ]
 CONFLICTS = [
     ("CRIBaseRuntimeSpecConfig", "machine.baseRuntimeSpecOverrides", "{a: b}"),
@@ -155,48 +167,48 @@ CONFLICTS = [
     ("KubeletConfig", "machine.kubelet", "{}"),
     ("UnattendedInstallConfig", "machine.install", "{disk: /dev/sda}"),
 ]
-WHOLE = [
+CROSS_DOCUMENT = [
     (
         "---\napiVersion: v1alpha1\nkind: KubeProxyConfig\nimage: a\n",
         "worker",
-        "KubeProxyConfig: it is for control planes only",
+        "KubeProxyConfig: this document is allowed only on control plane nodes",
     ),
     (
         "---\napiVersion: v1alpha1\nkind: KubeAPIServerCAConfig\n",
         "worker",
-        "a KubeClusterConfig is needed, with the cluster's name and endpoint",
+        "a KubeClusterConfig is required, with the cluster's name and endpoint",
     ),
     (
         "---\napiVersion: v1alpha1\nkind: KubeAPIServerCAConfig\n"
         "---\napiVersion: v1alpha1\nkind: KubeClusterConfig\nclusterName: a\nendpoint: https://a\n",
         "controlplane",
-        "cluster.secretboxEncryptionSecret is needed from Talos 1.14 on, to encrypt Secrets at rest",
+        "cluster.secretboxEncryptionSecret is required from Talos 1.14, to encrypt Secrets at rest",
     ),
     (
         "---\napiVersion: v1alpha1\nkind: DiscoveryServiceConfig\nname: a\nendpoint: https://a\n",
         "worker",
-        "DiscoveryServiceConfig/a: it needs a DiscoveryIdentityConfig",
+        "DiscoveryServiceConfig/a: a DiscoveryIdentityConfig is required",
     ),
     (
         "---\napiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n",
         "worker",
-        "KubeSpan needs a DiscoveryServiceConfig",
+        "KubeSpan requires a DiscoveryServiceConfig",
     ),
     (
         "---\napiVersion: v1alpha1\nkind: ResolverConfig\n"
         "nameservers: [{address: 1.1.1.1, protocol: DoT, tlsServerName: a}]\n",
         "worker",
-        "ResolverConfig: hostDNS.enabled is needed for nameservers with a protocol",
+        "ResolverConfig: hostDNS.enabled is required for nameservers with a protocol",
     ),
     (
         "---\napiVersion: v1alpha1\nkind: ContainerConfig\nname: a\nimage: a/a:a\ndependsOn: {containers: [b]}\n",
         "worker",
-        'ContainerConfig/a: dependsOn.containers: "b" is no container',
+        'ContainerConfig/a: dependsOn.containers: "b" is not a defined container',
     ),
     (
         "---\napiVersion: v1alpha1\nkind: ContainerConfig\nname: a\nimage: a/a:a\ndependsOn: {containers: [a]}\n",
         "worker",
-        "ContainerConfig/a: containers wait for one another: a -> a",
+        "ContainerConfig/a: the containers have a dependency cycle: a -> a",
     ),
 ]
 
@@ -215,38 +227,38 @@ def messages(text: str, mode: str = "cloud") -> list[str]:
 
 
 @pytest.mark.parametrize(("kind", "text"), VALID)
-def test_a_document_is_taken(kind: str, text: str) -> None:
+def test_valid_document_is_accepted(kind: str, text: str) -> None:
     assert messages(f"{BASE}---\n{document(kind, text)}") == []
 
 
 @pytest.mark.parametrize(("kind", "text", "message"), INVALID)
-def test_a_document_is_refused(kind: str, text: str, message: str) -> None:
-    found = messages(f"{BASE}---\n{document(kind, text)}")
-    assert any(re.match(rf"{kind}(/\w+)?: {re.escape(message)}", each) for each in found), found
+def test_invalid_document_is_rejected(kind: str, text: str, message: str) -> None:
+    errors = messages(f"{BASE}---\n{document(kind, text)}")
+    assert any(re.match(rf"{kind}(/\w+)?: {re.escape(message)}", error) for error in errors), errors
 
 
-@pytest.mark.parametrize(("kind", "place", "value"), CONFLICTS)
-def test_the_old_place_is_to_be_taken_out(kind: str, place: str, value: str) -> None:
-    for key in reversed(place.split(".")):
+@pytest.mark.parametrize(("kind", "field", "value"), CONFLICTS)
+def test_conflicting_v1alpha1_field_must_be_removed(kind: str, field: str, value: str) -> None:
+    for key in reversed(field.split(".")):
         value = f"{{{key}: {value}}}"
-    found = messages(f"{yaml.safe_dump(yaml.safe_load(value))}---\n{document(kind, '{}')}")
-    assert f"{kind}: {place} is set too: take it out" in found
+    errors = messages(f"{yaml.safe_dump(yaml.safe_load(value))}---\n{document(kind, '{}')}")
+    assert f"{kind}: {field} is also set; remove it" in errors
 
 
-@pytest.mark.parametrize(("text", "machine_type", "message"), WHOLE)
-def test_what_documents_need_of_one_another(text: str, machine_type: str, message: str) -> None:
+@pytest.mark.parametrize(("text", "machine_type", "message"), CROSS_DOCUMENT)
+def test_dependencies_between_documents_are_enforced(text: str, machine_type: str, message: str) -> None:
     assert message in messages(BASE.replace("controlplane", machine_type).replace(", key: YWJj", "") + text)
 
 
-def test_a_container_needs_the_hosts_dns() -> None:
+def test_container_mode_requires_host_dns() -> None:
     dns = document("ResolverConfig", "{hostDNS: {enabled: true, forwardKubeDNSToHost: true}}")
     assert messages(BASE, "container") == [
-        "ResolverConfig: hostDNS needs enabled and forwardKubeDNSToHost in a container"
+        "ResolverConfig: hostDNS requires enabled and forwardKubeDNSToHost in container mode"
     ]
     assert messages(f"{BASE}---\n{dns}", "container") == []
 
 
-def test_what_may_not_be_meant_is_warned_of() -> None:
+def test_likely_mistakes_produce_warnings() -> None:
     documents = [
         document("KubeNodeConfig", "{labels: {a: b}}"),
         document("KubeProxyConfig", "{image: a, mode: ipvs, extraArgs: {v: 5}}"),
@@ -254,25 +266,27 @@ def test_what_may_not_be_meant_is_warned_of() -> None:
         document("KubeAuthorizerConfig", "{name: a, type: Node, webhook: {a: b}}"),
     ]
     base = BASE.replace("machine: {", "machine: {files: [{path: /a, op: create}], ")
-    assert [str(each) for each in validate(parse_configuration("---\n".join([base, *documents]), RELEASE))] == [
-        "machine.files is deprecated: use documents",
+    assert [str(warning) for warning in validate(parse_configuration("---\n".join([base, *documents]), RELEASE))] == [
+        "machine.files is deprecated; use documents",
         'KubeProxyConfig: mode "ipvs" should be nftables',
-        "KubeProxyConfig: extraArgs may do nothing: use config",
-        "KubeTalosAPIAccessConfig: allowedRoles is empty, so that nobody has access",
-        "KubeAuthorizerConfig/a: webhook is for the type Webhook only",
+        "KubeProxyConfig: extraArgs may have no effect; use config",
+        "KubeTalosAPIAccessConfig: allowedRoles is empty, so no access is granted",
+        "KubeAuthorizerConfig/a: webhook applies only to the Webhook type",
         "KubeNodeConfig: labels should have node-role.kubernetes.io/control-plane on a control plane",
     ]
 
 
-def test_a_running_machine_looks_at_the_images_of_documents() -> None:
+def test_runtime_validation_checks_images_in_documents() -> None:
     documents = [document("KubeletConfig", "{image: 'a:v1.31.0'}"), document("KubeSchedulerConfig", "{enabled: false}")]
     configuration = parse_configuration("---\n".join([BASE, *documents]), RELEASE)
     assert validate(configuration) == ()
-    with pytest.raises(ConfigError, match=r"^KubeletConfig: image: Talos 1.14 runs Kubernetes 1.32 to 1.37, not 1.31$"):
+    with pytest.raises(
+        ConfigError, match=r"^KubeletConfig: image: Talos 1.14 supports Kubernetes 1.32 to 1.37, not 1.31$"
+    ):
         validate(configuration, at_runtime=True)
 
 
-def test_nothing_in_a_list_or_a_map_is_refused_from_talos_1_14_on() -> None:
+def test_talos_1_14_rejects_null_list_and_map_items() -> None:
     text = "machine: {registries: {mirrors: {a: }}, disks: [~]}\n"
     parse_configuration(text, "v1.13.9")
     with pytest.raises(ConfigError, match=r"machine\.registries\.mirrors\.a is empty; .* machine\.disks\[0\] is empty"):

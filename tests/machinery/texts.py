@@ -1,4 +1,4 @@
-"""Short ways to make configurations for tests."""
+"""Helpers that build machine configs for tests."""
 
 import re
 from collections.abc import Sequence
@@ -12,17 +12,17 @@ from tests.machinery.golden import BUNDLE
 
 
 def generated(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> str:
-    """Return the text of a configuration with patches, which may be indented."""
+    """Generate a config with the given patches, which may be indented."""
     return generate_configuration(arguments(*patches, machine_type=machine_type, talos_version=talos_version))
 
 
 def whole(text: str) -> str:
-    """Return documents that say their kind alone with their apiVersion."""
+    """Add the apiVersion to each document that has only a kind."""
     return re.sub(r"(?<!v1alpha1\n)^kind: ", "apiVersion: v1alpha1\nkind: ", text, flags=re.MULTILINE)
 
 
 def arguments(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> GenerateArgs:
-    """Return what a configuration is generated from."""
+    """Return the generation arguments for a test cluster."""
     texts: Sequence[str] = [dedent(patch) for patch in patches]
     return GenerateArgs(
         cluster_name="demo",
@@ -36,7 +36,7 @@ def arguments(*patches: str, machine_type: str = "controlplane", talos_version: 
 
 
 def configured(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> Configuration:
-    """Return a configuration with patches, as a machine reads it: of 1.13 where the contract is an older one."""
+    """Generate a config and parse it as Talos 1.14 for contract 1.14, or as Talos 1.13 for older contracts."""
     machine = "v1.14.1" if talos_version == "v1.14" else "v1.13.9"
     return parse_configuration(generated(*patches, machine_type=machine_type, talos_version=talos_version), machine)
 
@@ -48,7 +48,7 @@ def values(configuration: Configuration, kind: str) -> dict[str, Any]:
 
 
 def has_place(problem: Problem) -> bool:
-    """Tell whether a problem says a place, and one that Talos knows."""
+    """Return whether a problem has a location that exists in the Talos schema."""
     kind: Type | None = DOCUMENTS[problem.document.split("/")[0]] if problem.document else V1ALPHA1
     for part in problem.path:
         if isinstance(kind, ListOf | MapOf):

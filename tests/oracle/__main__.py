@@ -1,4 +1,4 @@
-"""`python -m tests.oracle`: build the programs that ask Talos's library, where they are missing. CI must have them."""
+"""Build any missing programs that wrap Talos's Go library. Run with `python -m tests.oracle`. CI requires them."""
 
 import os
 import sys

@@ -1,4 +1,4 @@
-"""The same question to `machinery/` and to Talos's library, and where the two answers differ."""
+"""Send the same requests to our machinery package and to Talos's Go library, and report the differences."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -11,30 +11,30 @@ from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.oracle.library import Answer, Question, ask
 
 MODES = ("metal", "cloud")
-# Talos 1.14 puts what a reader of YAML 1.1 takes for no text into single quotes; those before it, and we, into double.
-_OLD_WORDS = re.compile(
+# Talos 1.14 single-quotes strings that YAML 1.1 reads as other types. Older releases and our port double-quote them.
+_SINGLE_QUOTED_WORDS = re.compile(
     r"(^|  |- |: )'((?i:y|n|yes|no|on|off|<<)|[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?)'", re.MULTILINE
 )
-DISK = "/dev/sda"  # as `talosctl gen config` asks for it
+DISK = "/dev/sda"  # the default of `talosctl gen config`
 
 
 @dataclass(frozen=True)
 class Make:
-    """A configuration to generate: what Talos's library makes of some arguments and patches."""
+    """A test case that generates a config from arguments and patches."""
 
     name: str
     args: GenerateArgs
 
     @property
     def release(self) -> str:
-        """The release whose rules count."""
+        """The library release to compare with."""
         return ".".join(map(str, self.args.release))
 
     @property
     def question(self) -> Question:
-        """What the library is asked."""
+        """The request for the Go library."""
         args = self.args
-        made = {
+        inputs = {
             "clusterName": args.cluster_name,
             "endpoint": args.cluster_endpoint,
             "kubernetes": args.kubernetes_version.removeprefix("v"),
@@ -44,10 +44,10 @@ class Make:
             "disk": DISK,
             "image": INSTALLER,
         }
-        return {"make": made, "patches": list(args.patches)}
+        return {"make": inputs, "patches": list(args.patches)}
 
     def ours(self) -> Answer:
-        """What machinery/ answers, in the library's words where it takes the question."""
+        """Return our result, in the format of the Go library's response."""
         try:
             return {"text": generate_configuration(self.args)}
         except ConfigError as error:
@@ -56,7 +56,7 @@ class Make:
 
 @dataclass(frozen=True)
 class Read:
-    """A configuration to read, write again and judge: what a machine's library says to it."""
+    """A test case that parses, serializes and validates a config as a given Talos release does."""
 
     name: str
     text: str
@@ -64,19 +64,19 @@ class Read:
 
     @property
     def question(self) -> Question:
-        """What the library is asked."""
+        """The request for the Go library."""
         return {"read": self.text, "modes": MODES}
 
     def ours(self) -> Answer:
-        """What machinery/ answers, in the library's words where it takes the question."""
+        """Return our result, in the format of the Go library's response."""
         try:
             configuration = parse_configuration(self.text, f"v{self.release}")
-            return {"text": configuration.text, "judgements": {mode: _judged(configuration, mode) for mode in MODES}}
+            return {"text": configuration.text, "judgements": {mode: _validate(configuration, mode) for mode in MODES}}
         except ConfigError as error:
             return {"error": str(error)}
 
 
-def _judged(configuration: Any, mode: str) -> dict[str, Any]:
+def _validate(configuration: Any, mode: str) -> dict[str, Any]:
     try:
         return {"warnings": list(validate(configuration, mode))}
     except ConfigError as error:
@@ -85,58 +85,58 @@ def _judged(configuration: Any, mode: str) -> dict[str, Any]:
 
 @dataclass(frozen=True)
 class Difference:
-    """One pair of answers that are not equal."""
+    """A test case for which our result differs from the Go library's."""
 
     name: str
-    what: str
+    description: str
     question: Question = field(repr=False)
 
 
 def differences(pairs: Sequence[Make | Read]) -> list[Difference]:
-    """Return where the answers differ: taken or refused, the text, the judgement in each mode."""
-    found: list[Difference] = []
+    """Return the cases that differ in acceptance, in the serialized text, or in validation in any mode."""
+    result: list[Difference] = []
     for release in sorted({pair.release for pair in pairs}):
-        asked = [pair for pair in pairs if pair.release == release]
-        questions = [pair.question for pair in asked]
-        for pair, question, theirs in zip(asked, questions, ask(release, questions), strict=True):
-            what = "; ".join(_compared(_ours(pair), theirs))
-            if what:
-                found.append(Difference(pair.name, f"Talos {release}: {what}", question))
-    return found
+        cases = [pair for pair in pairs if pair.release == release]
+        questions = [pair.question for pair in cases]
+        for pair, question, theirs in zip(cases, questions, ask(release, questions), strict=True):
+            description = "; ".join(_compare_answers(_our_answer(pair), theirs))
+            if description:
+                result.append(Difference(pair.name, f"Talos {release}: {description}", question))
+    return result
 
 
-def _ours(pair: Make | Read) -> Answer:
+def _our_answer(pair: Make | Read) -> Answer:
     try:
         return pair.ours()
-    except Exception as error:  # whatever it is, it is a difference to say and not the end of the comparison
+    except Exception as error:  # report a crash as a difference, and continue with the other cases
         return {"error": "", "crash": repr(error)}
 
 
-def _compared(ours: Answer, theirs: Answer) -> Iterable[str]:
+def _compare_answers(ours: Answer, theirs: Answer) -> Iterable[str]:
     if "crash" in ours:
-        yield f"machinery ends with {ours['crash']}"
+        yield f"machinery crashes with {ours['crash']}"
     elif ("error" in ours) != ("error" in theirs):
-        yield _refusals("", ours, theirs)
+        yield _describe_disagreement("", ours, theirs)
     elif "error" not in ours:
-        text = _OLD_WORDS.sub(r'\1"\2"', theirs["text"])
+        text = _SINGLE_QUOTED_WORDS.sub(r'\1"\2"', theirs["text"])
         if ours["text"] != text:
-            yield "the text is another one: " + first_difference(ours["text"], text)
-        for mode, judged in ours.get("judgements", {}).items():
+            yield "the text differs: " + first_difference(ours["text"], text)
+        for mode, validation in ours.get("judgements", {}).items():
             other = theirs["judgements"][mode]
-            if ("error" in judged) != ("error" in other):
-                yield _refusals(f"{mode}: ", judged, other)
-            elif "error" not in judged and len(judged["warnings"]) != len(other.get("warnings", ())):
-                yield f"{mode}: machinery warns {judged['warnings']}, Talos {other.get('warnings', [])}"
+            if ("error" in validation) != ("error" in other):
+                yield _describe_disagreement(f"{mode}: ", validation, other)
+            elif "error" not in validation and len(validation["warnings"]) != len(other.get("warnings", ())):
+                yield f"{mode}: machinery warns {validation['warnings']}, Talos {other.get('warnings', [])}"
 
 
-def _refusals(where: str, ours: Answer, theirs: Answer) -> str:
+def _describe_disagreement(prefix: str, ours: Answer, theirs: Answer) -> str:
     if "error" in ours:
-        return f"{where}machinery refuses, Talos does not: {ours['error']}"
-    return f"{where}machinery takes it, Talos refuses: {theirs['error']}"
+        return f"{prefix}machinery rejects it, Talos accepts it: {ours['error']}"
+    return f"{prefix}machinery accepts it, Talos rejects it: {theirs['error']}"
 
 
 def first_difference(ours: str, theirs: str) -> str:
-    """Return the first lines that differ."""
+    """Describe the first lines that differ."""
     left, right = ours.splitlines(), theirs.splitlines()
-    at = next((n for n, (a, b) in enumerate(zip(left, right, strict=False)) if a != b), min(len(left), len(right)))
-    return f"line {at + 1}: {left[at : at + 2]} and {right[at : at + 2]}"
+    index = next((n for n, (a, b) in enumerate(zip(left, right, strict=False)) if a != b), min(len(left), len(right)))
+    return f"line {index + 1}: {left[index : index + 2]} and {right[index : index + 2]}"

@@ -1,4 +1,4 @@
-"""What the library is asked about: the recorded cases, the repo's own stacks, every text of the tests."""
+"""The oracle's test cases, from the recordings, the example stacks, YAML samples in tests, and random patches."""
 
 import ast
 import json
@@ -35,72 +35,75 @@ DOCUMENTS = Path(__file__).parent / "documents.yaml"
 
 
 def recorded() -> list[Make | Read]:
-    """The recorded answers of the real provider, and each configuration read by a machine of every release."""
+    """Return the cases recorded from the real provider, with each config also parsed by every release."""
     return with_readings([Make(f"recorded {case['name']}", golden.arguments(case)) for case in golden.CASES])
 
 
 def of_stacks() -> list[Make | Read]:
-    """Every node of every stack file of the repo, and of two with IPv6, with its patches; no secret is a real one."""
+    """Return every node of the example stacks and of two dual-stack ones, with its patches and fake secrets."""
     pairs = []
     dual = {"dual-stack": stack_of(**DUAL), "dual-stack-1.14": stack_of(**DUAL, versions=IN_DOCUMENTS)}
     for stack, topology in (stacks.stacks() | dual).items():
-        for name, given in stacks.patches_of(topology).items():
-            # How Secrets are encrypted is not asked of the library's generator: see `of_encryption`.
+        for name, node_patches in stacks.patches_of(topology).items():
+            # The library's generator has no encryption modes, so a separate set of cases covers them.
             args = replace(
-                arguments_of(topology, topology.node(name), given, golden.BUNDLE), encryption="", tolerant=False
+                arguments_of(topology, topology.node(name), node_patches, golden.BUNDLE), encryption="", tolerant=False
             )
             pairs.append(Make(f"{stack} {name}", args))
-            pairs += [Make(f"{stack} {name} {patch.source}", replace(args, patches=(patch.text,))) for patch in given]
+            pairs += [
+                Make(f"{stack} {name} {patch.source}", replace(args, patches=(patch.text,))) for patch in node_patches
+            ]
     return with_readings(pairs)
 
 
 def of_tests() -> list[Make | Read]:
-    """Every text in the tests that could be a patch, on both machine types, and every file that is a configuration."""
-    found = {text: place for path in sorted(TESTS.rglob("*.py")) for place, text in _texts(path)}
-    pairs = with_readings([make for text, place in found.items() for make in patched(place, text)])
-    pairs += [read for text, place in found.items() for read in alone(place, texts.whole(text))]
+    """Return every string in the tests that could be a patch, on both machine types, and every YAML file."""
+    samples = {text: location for path in sorted(TESTS.rglob("*.py")) for location, text in _yaml_literals(path)}
+    pairs = with_readings([make for text, location in samples.items() for make in patched(location, text)])
+    pairs += [read for text, location in samples.items() for read in alone(location, texts.whole(text))]
     for path in sorted(TESTS.rglob("*.yaml")):
         pairs += readings(str(path.relative_to(TESTS)), path.read_text(encoding="utf-8"))
     return pairs
 
 
 def of_documents() -> list[Make | Read]:
-    """What the newest library makes for its own contract, with what else there can be, and variations of it."""
-    secrets = generate_secrets("v1.6")  # whose keys are quick to make and to read
+    """Return the newest library's own configs, extended with documents.yaml, and variations of them."""
+    secrets = generate_secrets("v1.6")  # this contract's keys are fast to generate and parse
     pairs: list[Make | Read] = []
-    for kind, more in (("controlplane", DOCUMENTS.read_text(encoding="utf-8")), ("worker", "")):
+    for kind, extra_documents in (("controlplane", DOCUMENTS.read_text(encoding="utf-8")), ("worker", "")):
         args = replace(texts.arguments(machine_type=kind, talos_version="v1.14"), machine_secrets=secrets)
         (answer,) = ask(MACHINES[-1], [Make(kind, args).question])
-        whole = answer["text"] + more
+        whole = answer["text"] + extra_documents
         pairs.append(Read(kind, whole, MACHINES[-1]))
         pairs += [Read(f"{kind} {change}", text, MACHINES[-1]) for change, text in variations(whole)]
     return pairs
 
 
 def of_deletions() -> list[Make | Read]:
-    """Lists of one item, which the next patch deletes by each of its scalars."""
+    """Return one-item lists, each followed by a patch that deletes the item by one of its scalar fields."""
     return [
         Make(
-            f"{made} without it", texts.arguments(made, made.replace("}]", ", $patch: delete}]"), talos_version=version)
+            f"{patch} without it",
+            texts.arguments(patch, patch.replace("}]", ", $patch: delete}]"), talos_version=version),
         )
         for version, release in (("v1.13", OF_PATCHES), ("v1.14", NEWEST))
-        for made in lists_of_one(release)
+        for patch in lists_of_one(release)
     ]
 
 
 def of_encryption() -> list[Make | Read]:
-    """Control planes with each word for encryption at rest, in fields and in documents, as all machines read them."""
+    """Return control plane configs for each encryption-at-rest mode and format, parsed by every release."""
     secrets = generate_secrets("v1.6")
     pairs: list[Make | Read] = []
-    for word in ("none", "reads", "writes"):
+    for mode in ("none", "reads", "writes"):
         for contract, runs in (("v1.13", "v1.13.9"), ("v1.13", "v1.14.1"), ("v1.14", "v1.14.1")):
-            args = replace(texts.arguments(talos_version=contract), runs=runs, encryption=word, machine_secrets=secrets)
+            args = replace(texts.arguments(talos_version=contract), runs=runs, encryption=mode, machine_secrets=secrets)
             text = generate_configuration(args)
-            pairs += readings(f"{word} {contract} {runs}", text)
+            pairs += readings(f"{mode} {contract} {runs}", text)
     return pairs
 
 
-def _texts(path: Path) -> Iterator[tuple[str, str]]:
+def _yaml_literals(path: Path) -> Iterator[tuple[str, str]]:
     for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and _could_be_a_patch(node.value):
             yield f"{path.relative_to(TESTS)}:{node.lineno}", dedent(node.value)
@@ -110,10 +113,10 @@ def _could_be_a_patch(text: str) -> bool:
     return ":" in text and ("\n" in text or text.lstrip().startswith(("{", "["))) and len(text) < 1 << 16
 
 
-def patched(place: str, *patches: str) -> list[Make]:
-    """Return a control plane and a worker, with fields as before Talos 1.14, and in documents."""
+def patched(location: str, *patches: str) -> list[Make]:
+    """Return cases that apply the patches to a control plane and a worker, before and from contract 1.14."""
     return [
-        Make(f"{place} on {kind} {version}", texts.arguments(*patches, machine_type=kind, talos_version=version))
+        Make(f"{location} on {kind} {version}", texts.arguments(*patches, machine_type=kind, talos_version=version))
         for kind, version in (
             ("controlplane", "v1.13"),
             ("worker", "v1.11"),
@@ -124,57 +127,59 @@ def patched(place: str, *patches: str) -> list[Make]:
 
 
 def with_readings(makes: list[Make]) -> list[Make | Read]:
-    """Add what machines say to each configuration that can be made."""
+    """Add cases that parse each successfully generated config with every release."""
     pairs: list[Make | Read] = [*makes]
     for make in makes:
-        text = _made(make.args)
+        text = _try_generate(make.args)
         if text is not None:
             pairs += readings(make.name, text)
     return pairs
 
 
-def _made(args: GenerateArgs) -> str | None:
+def _try_generate(args: GenerateArgs) -> str | None:
     try:
         return generate_configuration(args)
     except ConfigError:
         return None
-    except Exception:  # the comparison says it
+    except Exception:  # the comparison reports the crash
         return None
 
 
 def readings(name: str, text: str) -> list[Read]:
-    """Return a text as it is read by the machines of every release."""
+    """Return cases that parse a text with every release."""
     return [Read(f"{name} read", text, release) for release in MACHINES]
 
 
 def alone(name: str, text: str) -> list[Read]:
-    """Return documents of a kind as machines read them without any other; nothing for other texts."""
+    """Return cases that parse typed documents on their own, or no cases for any other text."""
     return readings(f"{name} alone", text) if text.startswith(("apiVersion: ", "{apiVersion: ")) else []
 
 
 def at_random(seed: int, count: int) -> list[Make | Read]:
-    """Return random patches, alone and one after the other, random documents, and what machines make of the texts."""
+    """Return cases for random patches, singly and in sequence, and for random documents."""
     pairs: list[Make | Read] = []
     for number in range(count):
-        texts_of_it = patches(seed, number)
-        place = f"random {seed}/{number}"
-        pairs += with_readings([patched(place, *texts_of_it)[number % 4]])
-        pairs.append(Read(f"{place} read", texts_of_it[0], MACHINES[-1]))
-        pairs += alone(place, documents(seed, number))
+        variants = patches(seed, number)
+        location = f"random {seed}/{number}"
+        pairs += with_readings([patched(location, *variants)[number % 4]])
+        pairs.append(Read(f"{location} read", variants[0], MACHINES[-1]))
+        pairs += alone(location, documents(seed, number))
     return pairs
 
 
 def of_oddities(step: int) -> list[Make | Read]:
-    """Every so manyth of: each oddity in each place, each word of each kind of scalar, each expression everywhere."""
-    found = [place.replace("@", word) + "\n" for place in LINES["places"] for word in (*LINES["odd"], *LINES["keys"])]
-    found += [json.loads(f'"{head}"') + "machine: {token: a}\n" for head in LINES["heads"]]
-    found += _scalars(places_of_scalars())
+    """Return every step-th edge case, from odd YAML in each position and each sample of each scalar type."""
+    samples = [
+        location.replace("@", word) + "\n" for location in LINES["places"] for word in (*LINES["odd"], *LINES["keys"])
+    ]
+    samples += [json.loads(f'"{head}"') + "machine: {token: a}\n" for head in LINES["heads"]]
+    samples += _scalars(places_of_scalars())
     newest = [*dict.fromkeys(_scalars(places_of_scalars(NEWEST)))][::step]
-    pairs = with_readings([make for text in [*dict.fromkeys(found)][::step] for make in patched(text, text)[:1]])
+    pairs = with_readings([make for text in [*dict.fromkeys(samples)][::step] for make in patched(text, text)[:1]])
     return pairs + [read for text in newest for read in alone(text, text)]
 
 
 def _scalars(places: dict[str, list[str]]) -> Iterator[str]:
-    for kind, texts_of_it in places.items():
+    for kind, variants in places.items():
         words = [json.dumps(line) for line in LINES["cel"]] if kind == "cel" else words_of(kind)
-        yield from (text.replace("@", word) for text in texts_of_it for word in words)
+        yield from (text.replace("@", word) for text in variants for word in words)

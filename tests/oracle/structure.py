@@ -1,7 +1,7 @@
-"""`python -m tests.oracle.structure`, or `make structure`: write the structure tables from the library's own types.
+"""Generate the structure tables from the types in Talos's Go library. Run with `make structure`.
 
-A Go type that is new to machinery/ ends it with its name: say below what it is. What the library's types do not tell
-stands below too, with where it is known from.
+The script fails with the name of any Go type that it does not know. Add that type to the tables below, which also
+hold the facts that the Go types do not reveal, with their sources.
 """
 
 import json
@@ -15,16 +15,16 @@ from typing import Any
 from tests.oracle.library import ask, program
 
 FOLDER = Path(__file__).parents[2] / "talos_stacks" / "machinery" / "structure" / "releases"
-# The release that the table of a minor release is made from.
+# The release from which each minor release's table is generated.
 TABLES = {"1.12": "1.12.4", "1.13": "1.13.9", "1.14": "1.14.1"}
 MODULE = "github.com/siderolabs/talos/pkg/machinery"
-# Fields that came with a patch release, as the modules of the releases before and at it show; of 1.12.9 there is none.
-LATER = {
+# Fields added in a patch release, found by comparing that module with the previous one. 1.12.9 has no module.
+ADDED_IN_PATCH_RELEASE = {
     ("1.12", "KubeSpanFilters", "excludeAdvertisedNetworks"): "[string] since 1.12.4",
     ("1.12", "document OOMConfig", "strictCgroupClassOrdering"): "bool? since 1.12.9",
     ("1.13", "document OOMConfig", "strictCgroupClassOrdering"): "bool? since 1.13.4",
 }
-# How talos_stacks/machinery/scalars.py calls Go's types.
+# The name in talos_stacks/machinery/scalars.py of each Go type.
 SCALARS = {
     **{name: name for name in ("string", "bool", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64")},
     "time.Duration": "duration",
@@ -61,21 +61,21 @@ SCALARS = {
     "v1alpha1.InstallDiskType": "string",
     "v1alpha1.Unstructured": "any",
 }
-# Types of an older release that take less.
-OLDER = {
+# Types that accept fewer values in an older release.
+OLDER_SCALARS = {
     ("1.12", "block.ByteSize"): "oldbytes",
     ("1.12", "block.Size"): "oldsize",
 }
-# What containers are started with; the newest table has it, without the parts for other systems.
+# The OCI runtime spec. Only the newest table has it, without the sections for other operating systems.
 RUNTIME_SPEC = "specs.Spec"
-# Types that read their own YAML: their fields are not the struct's.
-OWN = {
+# Types with a custom YAML decoder, whose keys differ from the Go struct's fields.
+CUSTOM_DECODED = {
     "x509.PEMEncodedCertificateAndKey": {"crt": "base64!", "key": "base64!"},
     "x509.PEMEncodedCertificate": {"crt": "base64!"},
     "x509.PEMEncodedKey": {"key": "base64!"},
 }
-# Lists that merge in their own way: the key that says which item is the same; `=` where it is replaced.
-MERGED = {
+# Lists with custom merging, and the key that identifies an item. `=` means that a matching item is replaced.
+MERGE_KEYS = {
     "extensions.ConfigFileList": "@mountPath",
     "security.ImageVerificationRules": "@image=",
     "v1alpha1.AdmissionPluginConfigList": "@name",
@@ -85,22 +85,21 @@ MERGED = {
 
 
 class UnknownTypesError(Exception):
-    """Go types that machinery/ does not know yet."""
+    """The library has Go types that this script does not know yet."""
 
 
 class Table:
-    """The table of one release, filled from the library's answer."""
+    """The table for one release, built from the library's description of its types."""
 
     def __init__(self, minor: str, answer: dict[str, Any]) -> None:
-        """Take the answer to a question about the structure."""
         self._minor = minor
         self._types = answer["types"]
         self._documents = {name: kind for kind, name in answer["kinds"].items()}
         self.structures: dict[str, dict[str, str]] = {}
         self.conflicts = {
-            kind: sorted(found)
+            kind: sorted(conflicts)
             for kind, name in sorted(answer["kinds"].items())
-            if (found := self._types[name].get("conflicts"))
+            if (conflicts := self._types[name].get("conflicts"))
         }
         self.unknown: set[str] = set()
         for name in sorted(self._documents, key=lambda name: (self._documents[name] != "v1alpha1", name)):
@@ -108,84 +107,88 @@ class Table:
         if minor == list(TABLES)[-1]:
             self._structure(RUNTIME_SPEC)
 
-    def _name(self, go: str) -> str:
-        if go in self._documents:
-            kind = self._documents[go]
+    def _name(self, go_type: str) -> str:
+        if go_type in self._documents:
+            kind = self._documents[go_type]
             return "V1Alpha1" if kind == "v1alpha1" else f"document {kind}"
-        package, _, bare = go.partition(".")
+        package, _, bare = go_type.partition(".")
         if package == "specs":
-            return go
+            return go_type
         bare = bare.removesuffix("V1Alpha1")
-        alike = [
+        same_name = [
             name
             for name in self._types
             if name.partition(".")[2].removesuffix("V1Alpha1") == bare and "*" not in name and "specs." not in name
         ]
-        return bare if len(alike) == 1 or package == "v1alpha1" else f"{package}.{bare}"
+        return bare if len(same_name) == 1 or package == "v1alpha1" else f"{package}.{bare}"
 
-    def _structure(self, go: str) -> str:
-        name = self._name(go)
+    def _structure(self, go_type: str) -> str:
+        name = self._name(go_type)
         if name not in self.structures:
             self.structures[name] = {}
-            self.structures[name] = dict(OWN[go]) if go in OWN else self._fields(go)
-            for (minor, structure, key), notation in LATER.items():
+            self.structures[name] = (
+                dict(CUSTOM_DECODED[go_type]) if go_type in CUSTOM_DECODED else self._fields(go_type)
+            )
+            for (minor, structure, key), notation in ADDED_IN_PATCH_RELEASE.items():
                 if (minor, structure) == (self._minor, name):
                     self.structures[name][key] = notation
         return name
 
-    def _fields(self, go: str) -> dict[str, str]:
-        found: dict[str, str] = {}
-        for field in self._types[go].get("fields", ()):
+    def _fields(self, go_type: str) -> dict[str, str]:
+        fields: dict[str, str] = {}
+        for field in self._types[go_type].get("fields", ()):
             options = field.get("options", ())
             if "inline" in options:
-                found |= {} if field["key"] else self._fields(field["type"])
-            elif field["key"] not in ("apiVersion", "kind"):  # which every document has
+                fields |= {} if field["key"] else self._fields(field["type"])
+            elif field["key"] not in ("apiVersion", "kind"):  # every document has these
                 notation = self._notation(field["type"])
                 notation += "" if "omitempty" in options else "!"
-                replaces = "replace" in field.get("merge", "") or field["type"].removeprefix("*") in OWN
-                found[field["key"]] = notation + ("=" if replaces else "")
-        return found
+                replaces = "replace" in field.get("merge", "") or field["type"].removeprefix("*") in CUSTOM_DECODED
+                fields[field["key"]] = notation + ("=" if replaces else "")
+        return fields
 
-    def _notation(self, go: str) -> str:
-        if scalar := OLDER.get((self._minor, go)) or SCALARS.get(go):
+    def _notation(self, go_type: str) -> str:
+        if scalar := OLDER_SCALARS.get((self._minor, go_type)) or SCALARS.get(go_type):
             return scalar
-        shape = self._types[go]
+        shape = self._types[go_type]
         if words := shape.get("words"):
             return f"({'|'.join(words)})"
         if shape["kind"] == "string" and not shape.get("does"):
             return "string"
         if shape["kind"] == "ptr":
             return f"{self._notation(shape['of'])}?"
-        if "merge" in shape.get("does", ()) and go not in MERGED and shape["kind"] != "map":
-            self.unknown.add(f"{go} (merges in its own way)")
+        if "merge" in shape.get("does", ()) and go_type not in MERGE_KEYS and shape["kind"] != "map":
+            self.unknown.add(f"{go_type} (has custom merging)")
         if shape["kind"] in ("slice", "map"):
-            return self._collection(go, shape)
-        if shape["kind"] == "struct" and (go in OWN or not {"yaml", "text"} & set(shape.get("does", ()))):
-            return self._structure(go)
-        self.unknown.add(go)
+            return self._collection(go_type, shape)
+        if shape["kind"] == "struct" and (
+            go_type in CUSTOM_DECODED or not {"yaml", "text"} & set(shape.get("does", ()))
+        ):
+            return self._structure(go_type)
+        self.unknown.add(go_type)
         return "string"
 
-    def _collection(self, go: str, shape: dict[str, Any]) -> str:
-        item, does = self._notation(shape["of"]), shape.get("does", ())
+    def _collection(self, go_type: str, shape: dict[str, Any]) -> str:
+        item, capabilities = self._notation(shape["of"]), shape.get("does", ())
         if shape["kind"] == "map":
-            # One that merges in its own way takes a patch's values as they are.
-            return f"{{{item}}}{'=' if 'merge' in does else ''}"
-        # One that says itself whether it is unset is written when it is empty.
-        return f"[{item}]{MERGED.get(go, '')}{'?' if 'zero' in does else ''}"
+            # In a map with custom merging, values from a patch always win.
+            return f"{{{item}}}{'=' if 'merge' in capabilities else ''}"
+        # A list with a custom IsZero method is written even when it is empty.
+        return f"[{item}]{MERGE_KEYS.get(go_type, '')}{'?' if 'zero' in capabilities else ''}"
 
 
 def table(minor: str, kinds: Iterable[str]) -> dict[str, Any]:
-    """Return the table of a minor release with some kinds of documents; raises UnknownTypesError for new types."""
+    """Build a minor release's table for the given document kinds. Raises UnknownTypesError for new Go types."""
     release = TABLES[minor]
     (answer,) = ask(release, [{"structure": sorted(kinds)}])
-    made = Table(minor, answer)
-    if made.unknown:
-        raise UnknownTypesError(f"Talos {release} has types that are new here: {', '.join(sorted(made.unknown))}")
-    return {"source": f"{MODULE} v{release}", "conflicts": made.conflicts, "structures": made.structures}
+    result = Table(minor, answer)
+    if result.unknown:
+        raise UnknownTypesError(f"Talos {release} has unknown Go types: {', '.join(sorted(result.unknown))}")
+    return {"source": f"{MODULE} v{release}", "conflicts": result.conflicts, "structures": result.structures}
 
 
 def kinds(release: str) -> set[str]:
-    """Return every name in a release's sources that a kind of documents may have."""
+    """Return every string constant in a release's sources that could be a document kind."""
     source = program(release).parent / "source"
     command = ["go", "list", "-m", "-mod=readonly", "-f", "{{.Dir}}", MODULE]
     folder = subprocess.run(command, cwd=source, capture_output=True, text=True, check=True).stdout.strip()
@@ -193,13 +196,13 @@ def kinds(release: str) -> set[str]:
     return {"v1alpha1"} | {kind for text in texts for kind in re.findall(r'\b\w+ += "([A-Z]\w+)"', text)}
 
 
-def written(found: dict[str, Any]) -> str:
-    """Return a table as it stands in its file: a field a line."""
-    return json.dumps(found, indent=1, ensure_ascii=False) + "\n"
+def written(contents: dict[str, Any]) -> str:
+    """Serialize a table with one field per line."""
+    return json.dumps(contents, indent=1, ensure_ascii=False) + "\n"
 
 
 def main() -> int:
-    """Write the tables that can be made."""
+    """Regenerate the table of every release whose library is available."""
     for minor in TABLES:
         try:
             text = written(table(minor, kinds(TABLES[minor])))

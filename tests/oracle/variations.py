@@ -1,4 +1,4 @@
-"""Whole configurations that consist of documents, and each of them with one thing changed."""
+"""Derive variations of a multi-document config, each with a single change."""
 
 import json
 from collections.abc import Iterator
@@ -21,21 +21,21 @@ _ODD: dict[type, tuple[Any, ...]] = {
 
 
 def variations(text: str) -> Iterator[tuple[str, str]]:
-    """Return texts, each with what was changed: a document or value less, an odd value, a field of v1alpha1 more."""
+    """Yield a description and text per change. A change drops a document, alters a value or adds a v1alpha1 field."""
     documents = list(yaml.safe_load_all(text))
     for index, document in enumerate(documents):
         kind = document.get("kind", "")
-        yield f"without {kind}", _written([*documents[:index], *documents[index + 1 :]])
+        yield f"without {kind}", _serialize([*documents[:index], *documents[index + 1 :]])
         for path in _paths(document):
-            for value in _odd(document, path):
-                changed = [*documents[:index], _with(document, path, value), *documents[index + 1 :]]
-                yield f"{kind} {path} {value!r}", _written(changed)
+            for value in _replacement_values(document, path):
+                changed = [*documents[:index], _with_value(document, path, value), *documents[index + 1 :]]
+                yield f"{kind} {path} {value!r}", _serialize(changed)
     for path, value in _fields(V1ALPHA1, ()):
-        yield f"{path} {value!r}", _written([_with(documents[0], path, value), *documents[1:]])
+        yield f"{path} {value!r}", _serialize([_with_value(documents[0], path, value), *documents[1:]])
 
 
-def _written(documents: list[Any]) -> str:
-    return "\n---\n".join(map(json.dumps, documents))  # which is YAML too, and quick to write
+def _serialize(documents: list[Any]) -> str:
+    return "\n---\n".join(map(json.dumps, documents))  # JSON is valid YAML, and faster to write
 
 
 def _paths(value: Any, path: Path = ()) -> Iterator[Path]:
@@ -46,14 +46,14 @@ def _paths(value: Any, path: Path = ()) -> Iterator[Path]:
             yield from _paths(item, (*path, key))
 
 
-def _odd(document: Any, path: Path) -> tuple[Any, ...]:
+def _replacement_values(document: Any, path: Path) -> tuple[Any, ...]:
     value = document
     for key in path:
         value = value[key]
     return None, *_ODD[type(value)]
 
 
-def _with(document: Any, path: tuple[Any, ...], value: Any) -> Any:
+def _with_value(document: Any, path: tuple[Any, ...], value: Any) -> Any:
     changed = deepcopy(document)
     inner = changed
     for key in path[:-1]:
@@ -63,18 +63,18 @@ def _with(document: Any, path: tuple[Any, ...], value: Any) -> Any:
 
 
 def _fields(struct: Struct, path: Path) -> Iterator[tuple[Path, Any]]:
-    """Return the fields of machine and cluster, and of what is in them, each with some values."""
+    """Yield the paths of the fields in machine and cluster, and of their children, each with sample values."""
     for field in fields_of(struct, NEWEST):
-        yield from (((*path, field.name), value) for value in _values(field.type))
+        yield from (((*path, field.name), value) for value in _sample_values(field.type))
         if isinstance(field.type, Struct) and len(path) < 2:
             yield from _fields(field.type, (*path, field.name))
 
 
-def _values(kind: Type) -> list[Any]:
+def _sample_values(kind: Type) -> list[Any]:
     if isinstance(kind, Scalar):
         return [yaml.safe_load(word) for word in words_of(kind.name)[:2] or ["x"]]
     if isinstance(kind, ListOf):
-        return [[], [_values(kind.item)[-1]]]
+        return [[], [_sample_values(kind.item)[-1]]]
     if isinstance(kind, MapOf):
-        return [{}, {"x": _values(kind.item)[-1]}]
+        return [{}, {"x": _sample_values(kind.item)[-1]}]
     return [{}] if isinstance(kind, Struct) else [{}, {"x": "x"}]

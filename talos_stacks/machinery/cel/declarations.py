@@ -1,11 +1,11 @@
-"""What Talos lets CEL expressions use: variables, the fields of messages, and the functions of the language."""
+"""The variables, message fields and functions that Talos declares for CEL expressions."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 
 from talos_stacks.machinery.structure.notation import Release
 
-# A structure of Talos's resources: each type with its fields.
+# The protobuf messages of Talos resources. Each maps a type to the names of the fields that have it.
 MESSAGES = {
     "disk": {
         "uint": "size io_size sector_size",
@@ -56,14 +56,14 @@ MESSAGES = {
     },
     "address": {},
 }
-# Fields that came with a release.
+# The release that added a field.
 LATER: dict[tuple[str, str], Release] = {
     ("link", "vrf_master"): (1, 13, 0),
     ("link", "veth"): (1, 14, 0),
     ("disk", "firmware_version"): (1, 14, 0),
 }
 
-# Every overload of an operator or function; a function with a dot before it is called on its first argument.
+# The overloads of each operator and function. A leading dot marks a method, whose receiver is the first argument.
 FUNCTIONS = """
 !: (bool) bool
 -: (int) int, (double) double
@@ -117,7 +117,7 @@ _CLASSES = {"int": "Besteffort Burstable Guaranteed Podruntime System"}
 
 @dataclass(frozen=True, eq=False)
 class Context:
-    """What an expression may use, and the type it must give; `optional` is whether `?` may stand before a key."""
+    """A CEL environment: variables, functions and the required result type. ``optional`` enables the ``?`` syntax."""
 
     names: tuple[Mapping[str, str], ...]
     functions: str = FUNCTIONS

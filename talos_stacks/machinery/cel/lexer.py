@@ -1,4 +1,4 @@
-"""The words of a CEL expression."""
+"""Split a CEL expression into tokens."""
 
 import re
 
@@ -21,26 +21,26 @@ _ESCAPE = re.compile(r"""\\(?:[abfnrtv"'`?\\]|[xX][0-9a-fA-F]{2}|u[0-9a-fA-F]{4}
 
 
 class ReadError(Exception):
-    """Why an expression is refused."""
+    """A syntax or name error in a CEL expression."""
 
 
 def tokens(text: str) -> list[tuple[str, str]]:
-    """Return the kind and text of each word, and an empty one at the end; raise ReadError for what is none."""
-    found: list[tuple[str, str]] = []
-    at, end = 0, len(text.rstrip())
-    while at < end:
-        match = _TOKEN.match(text, at)
-        if match is None and _COMMENT.fullmatch(text, at):
+    """Return the kind and text of each token, followed by an end token. Raises ReadError for invalid input."""
+    result: list[tuple[str, str]] = []
+    position, end = 0, len(text.rstrip())
+    while position < end:
+        match = _TOKEN.match(text, position)
+        if match is None and _COMMENT.fullmatch(text, position):
             break
         if match is None:
-            raise ReadError(f'"{text[at:].strip()[:10]}" cannot be read')
-        if match.lastgroup == "text" and not _is_string(match["text"]):
-            raise ReadError(f'"{match["text"][:10]}" cannot be read')
-        found.append((str(match.lastgroup), match[str(match.lastgroup)]))
-        at = match.end()
-    return [*found, ("end", "")]
+            raise ReadError(f'invalid token "{text[position:].strip()[:10]}"')
+        if match.lastgroup == "text" and not _has_valid_escapes(match["text"]):
+            raise ReadError(f'invalid escape sequence in "{match["text"][:10]}"')
+        result.append((str(match.lastgroup), match[str(match.lastgroup)]))
+        position = match.end()
+    return [*result, ("end", "")]
 
 
-def _is_string(text: str) -> bool:
-    """Tell whether every backslash in a string begins an escape, where it is not a raw one."""
+def _has_valid_escapes(text: str) -> bool:
+    """Return whether a string literal is raw, or all of its backslashes start valid escape sequences."""
     return bool(_RAW.match(text)) or "\\" not in _ESCAPE.sub("", text)

@@ -1,7 +1,7 @@
-"""The types of CEL: which fit together, and what an operator or a function gives for the types of its arguments.
+"""CEL type inference: unify types, and resolve the overloads of operators and functions.
 
-A type is a name and the types in it: `("list", ("string",))`. A capital letter in an overload stands for any type, a
-number for one that is not known yet, as that of an empty list.
+A type is a name followed by its parameters: ``("list", ("string",))``. In an overload, a capital letter is a type
+parameter. A number is a type variable that is not inferred yet, such as the element type of an empty list.
 """
 
 import re
@@ -19,32 +19,32 @@ DYN: Type = ("dyn",)
 NULL: Type = ("null",)
 BOOL: Type = ("bool",)
 _NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *MESSAGES))
-_WORD = re.compile(r"\w+|[(),]")
+_TOKEN = re.compile(r"\w+|[(),]")
 
 
 @lru_cache(maxsize=1024)
 def read_type(text: str) -> Type:
-    """Return the type of a text such as `map(int, list(A))`."""
-    found, _ = _read(_WORD.findall(text), 0)
-    return found
+    """Parse a type such as ``map(int, list(A))``."""
+    parsed, _ = _parse(_TOKEN.findall(text), 0)
+    return parsed
 
 
-def _read(words: list[str], at: int) -> tuple[Type, int]:
-    name, at = words[at], at + 1
+def _parse(tokens: list[str], position: int) -> tuple[Type, int]:
+    name, position = tokens[position], position + 1
     parts: list[Type] = []
-    if words[at : at + 1] == ["("]:
-        while words[at] != ")":
-            part, at = _read(words, at + 1)
+    if tokens[position : position + 1] == ["("]:
+        while tokens[position] != ")":
+            part, position = _parse(tokens, position + 1)
             parts.append(part)
-        at += 1
-    return (name, *parts), at
+        position += 1
+    return (name, *parts), position
 
 
 def shown(kind: Type) -> str:
-    """Return a type as people write it."""
-    if _is_open(kind):
+    """Format a type for messages."""
+    if _is_type_variable(kind):
         return "dyn"
-    inner = ", ".join(map(shown, _parts(kind)))
+    inner = ", ".join(map(shown, _parameters(kind)))
     return f"{kind[0]}({inner})" if inner else str(kind[0])
 
 
@@ -62,77 +62,76 @@ def fields_of(message: str) -> dict[str, Type]:
 
 @cache
 def overloads_of(context: Context) -> dict[str, list[Overload]]:
-    """Return what there is of each operator and function in a context."""
-    found: dict[str, list[Overload]] = {}
+    """Return the overloads of each operator and function in a context."""
+    overloads: dict[str, list[Overload]] = {}
     for row in context.functions.strip().splitlines():
         names, _, signatures = row.partition(": ")
         for signature in re.split(r", (?=\()", signatures):
             for name in names.split():
-                found.setdefault(name, []).append(_signature(signature))
-    return found
+                overloads.setdefault(name, []).append(_signature(signature))
+    return overloads
 
 
 def _signature(text: str) -> Overload:
-    arguments, at = _read(["x", *_WORD.findall(text)], 0) if not text.startswith("()") else (("x",), 3)
-    rest = _WORD.findall(text)[at - 1 :]
-    return tuple(_parts(arguments)), _read(rest, 0)[0]
+    arguments, position = _parse(["x", *_TOKEN.findall(text)], 0) if not text.startswith("()") else (("x",), 3)
+    rest = _TOKEN.findall(text)[position - 1 :]
+    return tuple(_parameters(arguments)), _parse(rest, 0)[0]
 
 
 class Types:
-    """The types that are found out while one expression is read."""
+    """The type inference state for one expression."""
 
     def __init__(self, context: Context, release: Release) -> None:
-        """Take what the expression may use, and the release that reads it."""
         self._context = context
         self._release = release
-        self._known: dict[Type, Type] = {}
+        self._bindings: dict[Type, Type] = {}
         self._numbers = count()
 
     def unknown(self) -> Type:
-        """Return a type that is not known yet."""
+        """Return a new type variable."""
         return (str(next(self._numbers)),)
 
     def of(self, kind: Type) -> Type:
-        """Return a type with what is known by now."""
-        if kind in self._known:
-            return self.of(self._known[kind])
+        """Return a type with all inferred type variables substituted."""
+        if kind in self._bindings:
+            return self.of(self._bindings[kind])
         return (kind[0], *(self.of(part) for part in kind[1:] if not isinstance(part, str)))
 
     def call(self, name: str, arguments: Sequence[Type]) -> Type:
-        """Return what an operator or function gives; raises ValueError where there is none for these types."""
+        """Return the result type of an operator or function. Raises ValueError if no overload matches."""
         overloads = overloads_of(self._context).get(name)
         if overloads is None:
-            raise ValueError(f"there is no function {name.removeprefix('.')}")
-        found: Type | None = None
-        for wanted, result in overloads:
-            before = dict(self._known)
-            letters: dict[str, Type] = {}
-            if len(wanted) == len(arguments) and all(
-                self.fits(argument, self._fresh(kind, letters))
-                for kind, argument in zip(wanted, arguments, strict=True)
+            raise ValueError(f"unknown function {name.removeprefix('.')}")
+        result_type: Type | None = None
+        for parameters, result in overloads:
+            saved_bindings = dict(self._bindings)
+            type_parameters: dict[str, Type] = {}
+            if len(parameters) == len(arguments) and all(
+                self.fits(argument, self._instantiate(kind, type_parameters))
+                for kind, argument in zip(parameters, arguments, strict=True)
             ):
-                given = self.of(self._fresh(result, letters))
-                found = given if found in (None, given) else DYN
+                candidate = self.of(self._instantiate(result, type_parameters))
+                result_type = candidate if result_type in (None, candidate) else DYN
             else:
-                self._known = before
-        if found is None:
-            raise ValueError(_no_overload(name, [shown(self.of(each)) for each in arguments]))
-        return found
+                self._bindings = saved_bindings
+        if result_type is None:
+            raise ValueError(_no_overload_message(name, [shown(self.of(argument)) for argument in arguments]))
+        return result_type
 
-    def _fresh(self, kind: Type, letters: dict[str, Type]) -> Type:
+    def _instantiate(self, kind: Type, type_parameters: dict[str, Type]) -> Type:
         name = kind[0]
         if isinstance(name, str) and len(name) == 1 and name.isupper():
-            return letters.setdefault(name, self.unknown())
-        return (name, *(self._fresh(part, letters) for part in kind[1:] if not isinstance(part, str)))
+            return type_parameters.setdefault(name, self.unknown())
+        return (name, *(self._instantiate(part, type_parameters) for part in kind[1:] if not isinstance(part, str)))
 
     def fits(self, left: Type, right: Type) -> bool:
-        """Tell whether two types go together, and remember what that says of those not known yet."""
-        left, right = self._known.get(left, left), self._known.get(right, right)
+        """Return whether two types are compatible, and bind their type variables accordingly."""
+        left, right = self._bindings.get(left, left), self._bindings.get(right, right)
         if left == right:
             return True
         for kind, other in ((right, left), (left, right)):
-            if _is_open(kind):
-                self._known[kind] = other
+            if _is_type_variable(kind):
+                self._bindings[kind] = other
                 return True
         if "dyn" in (left[0], right[0]):
             return True
@@ -140,61 +139,62 @@ class Types:
             return {left[0], right[0]} <= _NULLABLE
         if left[0] != right[0] or len(left) != len(right):
             return False
-        return left[0] == "type" or all(map(self.fits, _parts(left), _parts(right)))
+        return left[0] == "type" or all(map(self.fits, _parameters(left), _parameters(right)))
 
     def joined(self, kinds: Sequence[Type]) -> Type:
-        """Return the type of the items of a literal."""
-        found = self.unknown() if not kinds else kinds[0]
+        """Return the common type of the elements of a list or map literal."""
+        common = self.unknown() if not kinds else kinds[0]
         for kind in kinds[1:]:
-            found = (
-                (found if found[0] == "dyn" else kind if kind[0] == "dyn" else found) if self.fits(found, kind) else DYN
+            common = (
+                (common if common[0] == "dyn" else kind if kind[0] == "dyn" else common)
+                if self.fits(common, kind)
+                else DYN
             )
-        return self.of(found)
+        return self.of(common)
 
     def member(self, target: Type, name: str) -> Type:
-        """Return the type of a field; raises ValueError where there is none."""
+        """Return the type of a field. Raises ValueError if the field does not exist."""
         target = self.of(target)
         if target[0] == "optional":
-            inner = self.member(next(_parts(target)), name)
+            inner = self.member(next(_parameters(target)), name)
             return inner if inner[0] == "optional" else ("optional", inner)
         if isinstance(target[0], str) and target[0] in MESSAGES:
             if name not in fields_of(target[0]) or self._release < LATER.get((target[0], name), OLDEST):
-                raise ValueError(f"{target[0]} has no {name}")
+                raise ValueError(f"{target[0]} has no field {name}")
             return fields_of(target[0])[name]
         if target[0] == "map":
-            return list(_parts(target))[1]
-        if target[0] == "dyn" or _is_open(target):
+            return list(_parameters(target))[1]
+        if target[0] == "dyn" or _is_type_variable(target):
             return DYN
-        raise ValueError(f"{shown(target)} has no {name}")
+        raise ValueError(f"{shown(target)} has no field {name}")
 
     def item(self, target: Type) -> Type:
-        """Return the type of what a macro goes through; raises ValueError where that cannot be gone through."""
+        """Return the type of a macro's iteration variable. Raises ValueError if the target is not iterable."""
         target = self.of(target)
         if target[0] in ("list", "map"):
-            return next(_parts(target))
-        if target[0] == "dyn" or _is_open(target):
+            return next(_parameters(target))
+        if target[0] == "dyn" or _is_type_variable(target):
             return DYN
-        raise ValueError(f"{shown(target)} has no items")
+        raise ValueError(f"{shown(target)} is not iterable")
 
 
-def _is_open(kind: Type) -> bool:
+def _is_type_variable(kind: Type) -> bool:
     return isinstance(kind[0], str) and kind[0].isdecimal()
 
 
-def _parts(kind: Type) -> Iterator[Type]:
+def _parameters(kind: Type) -> Iterator[Type]:
     return (part for part in kind[1:] if not isinstance(part, str))
 
 
-def _no_overload(name: str, arguments: list[str]) -> str:
-    sign = {"--": "-"}.get(name, name)
+def _no_overload_message(name: str, arguments: list[str]) -> str:
+    symbol = {"--": "-"}.get(name, name)
     if name == "?":
-        return f"a choice by {arguments[0]} between {arguments[1]} and {arguments[2]}"
+        return f"invalid conditional: {arguments[0]} ? {arguments[1]} : {arguments[2]}"
     if name.startswith("["):
-        return f"{arguments[0]} has no items by {arguments[1]}"
+        return f"{arguments[0]} cannot be indexed by {arguments[1]}"
     if name.startswith("."):
-        return f"{arguments[0]} has no function {name[1:]}({', '.join(arguments[1:])})"
+        return f"{arguments[0]} has no method {name[1:]}({', '.join(arguments[1:])})"
     if name.isalpha() and name != "in":
-        return f"{name} is not for ({', '.join(arguments)})"
-    return (
-        f"{' '.join([arguments[0], sign, arguments[1]] if len(arguments) > 1 else [sign, *arguments])} is not defined"
-    )
+        return f"{name} does not accept ({', '.join(arguments)})"
+    terms = [arguments[0], symbol, arguments[1]] if len(arguments) > 1 else [symbol, *arguments]
+    return f"{' '.join(terms)} is not defined"

@@ -1,1 +1,1 @@
-"""The checks that Talos runs on a configuration before it takes it, one module per part of the configuration."""
+"""The validation that Talos runs before it accepts a machine config, with one module per area of the config."""

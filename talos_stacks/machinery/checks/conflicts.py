@@ -1,12 +1,12 @@
-"""Checks of what a typed document and the v1alpha1 document say about the same thing."""
+"""Detect settings that are in both a typed document and the v1alpha1 document."""
 
 from collections.abc import Iterator
 
 from talos_stacks.machinery.checks.problems import Problems, Values, is_address
 from talos_stacks.machinery.values import get
 
-# The places of the v1alpha1 document that must be absent beside a document of a kind.
-_ABSENT = {
+# For each document kind, the v1alpha1 fields that must be absent.
+_MUST_BE_ABSENT = {
     "DiscoveryServiceConfig": "cluster.discovery",
     "ImageCacheConfig": "machine.features.imageCache",
     "KubeAPIServerCAConfig": "cluster.ca",
@@ -31,8 +31,8 @@ _ABSENT = {
     "ResolverConfig": "machine.network.searchDomains",
     "UnattendedInstallConfig": "machine.install",
 }
-# Those that may be there empty, 0 or false.
-_EMPTY = {
+# For each document kind, the v1alpha1 fields that must be absent, empty, 0 or false.
+_MUST_BE_EMPTY = {
     "CRIBaseRuntimeSpecConfig": "machine.baseRuntimeSpecOverrides",
     "DiscoveryIdentityConfig": "cluster.id cluster.secret",
     "HostnameConfig": "machine.network.hostname machine.features.stableHostname",
@@ -48,20 +48,20 @@ _EMPTY = {
 
 
 def rivals(kind: str) -> tuple[tuple[str, ...], ...]:
-    """Return the places of the v1alpha1 document that say what documents of a kind say."""
-    places = f"{_ABSENT.get(kind, '')} {_EMPTY.get(kind, '')}".split()
-    return tuple(tuple(place.split(".")) for place in places)
+    """Return the v1alpha1 fields that conflict with a document kind."""
+    fields = f"{_MUST_BE_ABSENT.get(kind, '')} {_MUST_BE_EMPTY.get(kind, '')}".split()
+    return tuple(tuple(field.split(".")) for field in fields)
 
 
 def check_conflicts(kind: str, values: Values, legacy: Values, problems: Problems) -> None:
-    """Check that the v1alpha1 document does not say what a document of a kind says."""
-    for place in _rivals(kind, values, legacy):
-        problems.error(place, "is set too: take it out")
+    """Check that the v1alpha1 document sets no field that conflicts with a typed document."""
+    for field in _find_conflicts(kind, values, legacy):
+        problems.error(field, "is also set; remove it")
 
 
-def _rivals(kind: str, values: Values, legacy: Values) -> Iterator[str]:
-    yield from (place for place in _ABSENT.get(kind, "").split() if get(legacy, *place.split(".")) is not None)
-    yield from (place for place in _EMPTY.get(kind, "").split() if get(legacy, *place.split(".")))
+def _find_conflicts(kind: str, values: Values, legacy: Values) -> Iterator[str]:
+    yield from (field for field in _MUST_BE_ABSENT.get(kind, "").split() if get(legacy, *field.split(".")) is not None)
+    yield from (field for field in _MUST_BE_EMPTY.get(kind, "").split() if get(legacy, *field.split(".")))
     if kind == "ResolverConfig":
         if any(map(is_address, get(legacy, "machine", "network", "nameservers") or ())):
             yield "machine.network.nameservers"

@@ -1,4 +1,4 @@
-"""Checks of the documents about containers that Talos runs itself, and about containerd."""
+"""Validate the documents for Talos-managed containers and for containerd."""
 
 import re
 from collections.abc import Callable, Iterable
@@ -14,7 +14,7 @@ _NAME_LENGTH = 63
 _OPTIONS = ("ro", "rw", "noexec", "nosuid", "nodev", "noatime", "rbind", "rshared")
 _NETWORKS = ("addresses", "connectivity", "hostname", "etcfiles")
 _MOUNTS = ("userVolume", "tmpfs", "hostPath")
-# What stands before the first slash is a registry only where it looks like a host.
+# The part before the first slash is a registry only if it looks like a host.
 _REGISTRY = r"(?:[^/]*[.:][^/]*|localhost)/"
 _IMAGE = re.compile(
     rf"(?P<registry>{_REGISTRY}|(?!{_REGISTRY}))[a-z0-9_./-]{{2,255}}"
@@ -26,28 +26,28 @@ def container(values: Values, problems: Problems) -> None:
     """Check a ContainerConfig."""
     name = values.get("name", "")
     if not re.fullmatch(f"[a-z0-9-]{{1,{_NAME_LENGTH}}}", name):
-        problems.error("name", f"must be 1 to {_NAME_LENGTH} lower-case letters, digits and hyphens")
-    _image(values.get("image", ""), problems)
+        problems.error("name", f"must be 1 to {_NAME_LENGTH} lowercase letters, digits and hyphens")
+    _check_image(values.get("image", ""), problems)
     for index, variable in enumerate(values.get("environment", ())):
         if "=" not in variable:
             problems.error(f"environment[{index}]", "must be written as KEY=value")
-    _mounts(values.get("mounts", ()), problems)
-    _security(values.get("security") or {}, problems.under("security"))
+    _check_mounts(values.get("mounts", ()), problems)
+    _check_security(values.get("security") or {}, problems.under("security"))
     if (mode := get(values, "network", "mode") or "none") not in ("none", "host"):
-        problems.error("network.mode", "is neither none nor host", value=mode)
-    _limits(get(values, "resources", "limits") or {}, problems.under("resources.limits"))
-    _needs(values.get("dependsOn") or {}, name, problems.under("dependsOn"))
+        problems.error("network.mode", "must be none or host", value=mode)
+    _check_limits(get(values, "resources", "limits") or {}, problems.under("resources.limits"))
+    _check_dependencies(values.get("dependsOn") or {}, name, problems.under("dependsOn"))
     for key, number in (values.get("runAs") or {}).items():
         if number < 0:
             problems.error(f"runAs.{key}", "must not be negative")
 
 
-def _image(image: str, problems: Problems) -> None:
+def _check_image(image: str, problems: Problems) -> None:
     match = _IMAGE.fullmatch(image)
     if not match or not _is_host(match["registry"].removesuffix("/")):
-        problems.error("image", "is no image", value=image)
+        problems.error("image", "is not a valid image reference", value=image)
     elif not match["digest"]:
-        problems.warn("image", "has no digest: after a restart another image may run", value=image)
+        problems.warn("image", "has no digest, so a restart may run a different image", value=image)
 
 
 def _is_host(name: str) -> bool:
@@ -57,22 +57,22 @@ def _is_host(name: str) -> bool:
         return False
 
 
-def _mounts(mounts: Iterable[Values], problems: Problems) -> None:
-    seen = set()
+def _check_mounts(mounts: Iterable[Values], problems: Problems) -> None:
+    targets = set()
     for index, mount in enumerate(mounts):
-        found = problems.under(f"mounts[{index}]")
+        mount_problems = problems.under(f"mounts[{index}]")
         if len(mount) != 1:
-            found.error("", f"it needs exactly one of {', '.join(_MOUNTS)}")
+            mount_problems.error("", f"set exactly one of {', '.join(_MOUNTS)}")
             continue
         ((kind, spec),) = mount.items()
-        _mount(kind, spec, found.under(kind))
+        _check_mount(kind, spec, mount_problems.under(kind))
         target = spec.get("destination", "")
-        if target in seen:
-            found.error("", "is mounted on twice", value=target)
-        seen.add(target)
+        if target in targets:
+            mount_problems.error("", "is the destination of two mounts", value=target)
+        targets.add(target)
 
 
-def _mount(kind: str, spec: Values, problems: Problems) -> None:
+def _check_mount(kind: str, spec: Values, problems: Problems) -> None:
     if kind == "userVolume" and not spec.get("name"):
         problems.error("name", "is missing")
     for key in ("source", "destination") if kind == "hostPath" else ("destination",):
@@ -81,44 +81,44 @@ def _mount(kind: str, spec: Values, problems: Problems) -> None:
     options = spec.get("options", ())
     for option in options:
         if option not in _OPTIONS:
-            problems.error("options:", f"is none of {', '.join(_OPTIONS)}", value=option)
+            problems.error("options:", f"must be one of {', '.join(_OPTIONS)}", value=option)
     if "ro" in options and "rw" in options:
-        problems.error("options", "ro and rw exclude each other")
+        problems.error("options", "ro and rw are mutually exclusive")
 
 
-def _security(spec: Values, problems: Problems) -> None:
+def _check_security(spec: Values, problems: Problems) -> None:
     if (profile := spec.get("profile", "restricted")) not in ("restricted", "privileged"):
-        problems.error("profile", "is neither restricted nor privileged", value=profile)
+        problems.error("profile", "must be restricted or privileged", value=profile)
     added, dropped = (get(spec, "capabilities", key) or () for key in ("add", "drop"))
     if "ALL" in added:
-        problems.error("capabilities.add", "cannot be ALL: use the profile privileged")
+        problems.error("capabilities.add", "cannot be ALL; use the privileged profile")
     for name in (*added, *dropped):
         if not re.fullmatch("(?!CAP_)[A-Z_]+", name):
-            problems.error("capabilities:", "must be written as NET_ADMIN", value=name)
+            problems.error("capabilities:", "must be uppercase and without CAP_, such as NET_ADMIN", value=name)
         if name in added and name in dropped:
-            problems.error("capabilities:", "is added and dropped", value=name)
+            problems.error("capabilities:", "is both added and dropped", value=name)
 
 
-def _limits(limits: Values, problems: Problems) -> None:
+def _check_limits(limits: Values, problems: Problems) -> None:
     try:
         bytes_of(limits.get("memory") or "0")
     except ValueError:
         problems.error("memory", "must be a size such as 512MiB")
     cpu = re.fullmatch("([0-9]+)m", limits.get("cpu") or "1m")
     if not cpu or not 0 < int(cpu[1]) < 2**64:
-        problems.error("cpu", "must be a number of thousandths such as 1500m")
+        problems.error("cpu", "must be in millicores, such as 1500m")
 
 
-def _needs(spec: Values, name: str, problems: Problems) -> None:
+def _check_dependencies(spec: Values, name: str, problems: Problems) -> None:
     for path in spec.get("paths", ()):
         if not path.startswith("/"):
-            problems.error("paths:", "is no absolute path", value=path)
+            problems.error("paths:", "is not an absolute path", value=path)
     for network in spec.get("networks", ()):
         if network not in _NETWORKS:
-            problems.error("networks:", f"is none of {', '.join(_NETWORKS)}", value=network)
+            problems.error("networks:", f"must be one of {', '.join(_NETWORKS)}", value=network)
     for other in spec.get("containers", ()):
         if other in ("", name):
-            problems.error("containers:", "is no other container", value=other)
+            problems.error("containers:", "must name another container", value=other)
 
 
 def customization(values: Values, problems: Problems) -> None:
@@ -127,7 +127,7 @@ def customization(values: Values, problems: Problems) -> None:
     if problem := key_problem(name):
         problems.error("name", problem, value=name)
     elif name == "customization":
-        problems.error("name", "is Talos's own", value=name)
+        problems.error("name", "is reserved by Talos", value=name)
 
 
 def runtime_spec(values: Values, problems: Problems) -> None:

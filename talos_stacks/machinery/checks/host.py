@@ -1,4 +1,4 @@
-"""Checks of the documents about the host's files, its kernel and its installation."""
+"""Validate the documents for host files, kernel settings and unattended installation."""
 
 import re
 from collections.abc import Callable
@@ -8,7 +8,7 @@ from talos_stacks.machinery.cel.checker import DISK
 from talos_stacks.machinery.checks.problems import Problems, Values, check_match, needs
 from talos_stacks.machinery.values import get
 
-_OWN = re.compile(
+_MANAGED_FILES = re.compile(
     r"resolv\.conf|hosts|machine-id|extensions\.yaml|localtime|os-release|xattr\.conf"
     r"|(apparmor(\.d)?|ca-certificates|cni|cri|iscsi|kubernetes|lvm|nvme|pki|selinux|ssl)(/.*)?"
 )
@@ -18,9 +18,9 @@ def file(values: Values, problems: Problems) -> None:
     """Check an EtcFileConfig."""
     name = values.get("name", "")
     if not name or name.startswith((".", "/")) or normpath(name).startswith("../") or normpath(name) == "..":
-        problems.error("name", "must be a path in /etc, without /etc/ before it")
-    elif _OWN.fullmatch(name):
-        problems.error("name", f"{name} is Talos's own")
+        problems.error("name", "must be a path relative to /etc")
+    elif _MANAGED_FILES.fullmatch(name):
+        problems.error("name", f"{name} is reserved by Talos")
 
 
 def parameters(values: Values, problems: Problems) -> None:
@@ -32,7 +32,7 @@ def parameters(values: Values, problems: Problems) -> None:
 def installation(values: Values, problems: Problems) -> None:
     """Check an UnattendedInstallConfig."""
     if not get(values, "installer", "image"):
-        problems.warn("installer.image", "is missing: only what the Image Factory built installs without it")
+        problems.warn("installer.image", "is missing; only Image Factory boot images can install without it")
     match = get(values, "provisioning", "diskSelector", "match")
     check_match(match, "provisioning.diskSelector.match", DISK, problems)
 

@@ -1,4 +1,4 @@
-"""Checks of the documents about network links."""
+"""Validate the network link documents."""
 
 import re
 from collections.abc import Callable
@@ -10,14 +10,14 @@ from talos_stacks.machinery.checks.problems import Problems, Values, check_match
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
 
-# Names of aliases are patterns from this release on.
-_PATTERNS: Release = (1, 13, 0)
+# The first release in which an alias name can be a pattern.
+_ALIAS_PATTERNS_SINCE: Release = (1, 13, 0)
 _LINK_NAME_LENGTH = 15
 _RESERVED_TABLES = ("unspec", "default", "main", "local")
 
 
 def link(values: Values, problems: Problems) -> None:
-    """Check what every link document has: a name, addresses and routes."""
+    """Check the fields that all link documents share: name, addresses and routes."""
     if not values.get("name"):
         problems.error("name", "is missing")
     for index, address in enumerate(values.get("addresses", ())):
@@ -27,7 +27,7 @@ def link(values: Values, problems: Problems) -> None:
     for index, route in enumerate(values.get("routes", ())):
         for key in ("destination", "gateway", "source"):
             if (text := route.get(key, "")) and ip_address(text.split("/")[0]).is_unspecified:
-                problems.error(f"routes[{index}].{key}", "must not be unspecified: leave it out")
+                problems.error(f"routes[{index}].{key}", "must not be the unspecified address; omit it instead")
 
 
 def bond(values: Values, problems: Problems) -> None:
@@ -48,7 +48,7 @@ def vlan(values: Values, problems: Problems) -> None:
     if not 1 <= values.get("vlanID", 0) <= 4094:
         problems.error("vlanID", "must be from 1 to 4094")
     if not values.get("parent"):
-        problems.error("parent", "is missing: say which link")
+        problems.error("parent", "is missing; set it to the parent link")
     link(values, problems)
 
 
@@ -62,23 +62,23 @@ def vrf(values: Values, problems: Problems) -> None:
 def wireguard(values: Values, problems: Problems) -> None:
     """Check a WireguardConfig."""
     if not is_wireguard_key(values.get("privateKey", "")):
-        problems.error("privateKey", "is not base64 of 32 bytes")
+        problems.error("privateKey", "must be 32 bytes encoded in base64")
     if not 0 <= values.get("listenPort", 0) <= 65535:
         problems.error("listenPort", "must be from 0 to 65535")
     for index, peer in enumerate(values.get("peers", ())):
         for key in ("publicKey", "presharedKey"):
             if (peer.get(key) or key == "publicKey") and not is_wireguard_key(peer.get(key, "")):
-                problems.error(f"peers[{index}].{key}", "is not base64 of 32 bytes")
+                problems.error(f"peers[{index}].{key}", "must be 32 bytes encoded in base64")
         check_not_negative(peer, problems.under(f"peers[{index}]"), "persistentKeepaliveInterval")
     link(values, problems)
 
 
 def veth(values: Values, problems: Problems) -> None:
-    """Check a VethConfig: both ends of the pair."""
-    for end, found in ((values, problems), (values.get("peer") or {}, problems.under("peer"))):
-        link(end, found)
+    """Check both ends of a VethConfig."""
+    for end, end_problems in ((values, problems), (values.get("peer") or {}, problems.under("peer"))):
+        link(end, end_problems)
         if (name := end.get("name", "")) and not _is_link_name(name):
-            found.error("name", "must have at most 15 bytes and no space, colon, slash or control character")
+            end_problems.error("name", "must have at most 15 bytes and no space, colon, slash or control character")
 
 
 def _is_link_name(name: str) -> bool:
@@ -92,8 +92,8 @@ def alias(values: Values, problems: Problems) -> None:
     prefix, percent, suffix = name.partition("%")
     if not name:
         problems.error("name", "is missing")
-    elif problems.release >= _PATTERNS and percent and (suffix != "d" or not prefix):
-        problems.error("", "a pattern in name must be a prefix and %d", "name")
+    elif problems.release >= _ALIAS_PATTERNS_SINCE and percent and (suffix != "d" or not prefix):
+        problems.error("", "a name pattern must be a prefix followed by %d", "name")
     check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
 
 

@@ -1,4 +1,4 @@
-"""Checks of the `machine` part of the v1alpha1 document, without its network."""
+"""Validate the ``machine`` section of the v1alpha1 document, except ``machine.network``."""
 
 from typing import Any
 
@@ -11,7 +11,7 @@ from talos_stacks.machinery.urls import go_url
 from talos_stacks.machinery.values import get
 
 _TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
-_KUBELET_OWN = (
+_MANAGED_KUBELET_FIELDS = (
     "apiVersion authentication authorization cgroupRoot kind kubeletCgroups port protectKernelDefaults resolvConf "
     "rotateCertificates systemCgroups staticPodPath seccompDefault"
 )
@@ -19,17 +19,17 @@ _DISK_TYPES = ("nvme", "sd", "hdd", "ssd")
 
 
 def machine_type(machine: Values) -> str:
-    """Return `init`, `controlplane` or `worker`, or nothing for a type that Talos does not know."""
+    """Return "init", "controlplane" or "worker", or an empty string for an unknown type."""
     return _TYPES.get(machine.get("type", ""), "")
 
 
 def check_machine(machine: Values, mode: str, release: Release, problems: Problems) -> None:
-    """Check everything of the machine that does not need the cluster's part."""
+    """Run the checks that do not depend on the ``cluster`` section."""
     kind = machine_type(machine)
     if kind and machine.get("type", "") != kind:
         problems.warn("machine.type", f"should be {kind}", value=machine.get("type", ""))
     if not kind:
-        problems.error("machine.type", "is not known", value=machine.get("type", ""))
+        problems.error("machine.type", "is unknown", value=machine.get("type", ""))
     if mode == "metal":
         _check_install(machine.get("install"), release, problems)
     _check_ca(machine, kind, problems)
@@ -61,44 +61,49 @@ def _check_registries(machine: Values, problems: Problems) -> None:
 
 
 def _check_deprecated(machine: Values, problems: Problems) -> None:
-    for key, instead in (("files", "documents"), ("baseRuntimeSpecOverrides", "a CRIBaseRuntimeSpecConfig document")):
+    for key, replacement in (
+        ("files", "documents"),
+        ("baseRuntimeSpecOverrides", "a CRIBaseRuntimeSpecConfig document"),
+    ):
         if machine.get(key):
-            problems.warn(f"machine.{key}", f"is deprecated: use {instead}")
+            problems.warn(f"machine.{key}", f"is deprecated; use {replacement}")
 
 
 def _check_install(install: Values | None, release: Release, problems: Problems) -> None:
     if install is None:
-        if release < (1, 14, 0):  # from then on there is the UnattendedInstallConfig document
-            problems.error("machine.install", "is needed on metal")
+        if release < (1, 14, 0):  # from 1.14, an UnattendedInstallConfig document can replace it
+            problems.error("machine.install", "is required in metal mode")
         return
     selector = install.get("diskSelector")
     if selector is not None:
         if selector.get("name"):
             problems.error("machine.install.diskSelector.name", "is not supported")
         elif (disk_type := selector.get("type", "")) and disk_type not in _DISK_TYPES:
-            problems.error("machine.install.diskSelector.type", f"is none of {', '.join(_DISK_TYPES)}", value=disk_type)
+            problems.error(
+                "machine.install.diskSelector.type", f"must be one of {', '.join(_DISK_TYPES)}", value=disk_type
+            )
     elif not install.get("disk"):
-        problems.error("machine.install", "needs disk or diskSelector")
+        problems.error("machine.install", "requires disk or diskSelector")
     if release >= (1, 12, 0) and install.get("extraKernelArgs") and install.get("grubUseUKICmdline"):
         problems.error(
-            "machine.install.extraKernelArgs", "does nothing while grubUseUKICmdline is true: set one of them"
+            "machine.install.extraKernelArgs", "has no effect while grubUseUKICmdline is true; set only one of them"
         )
 
 
 def _check_ca(machine: Values, kind: str, problems: Problems) -> None:
     ca, accepted = machine.get("ca"), machine.get("acceptedCAs", [])
     if ca is None and not accepted:
-        problems.error("machine.ca", "or machine.acceptedCAs is needed")
+        problems.error("machine.ca", "or machine.acceptedCAs is required")
     if kind in ("init", "controlplane"):
         if ca is None:
-            problems.error("machine.ca", "is needed on a control plane")
+            problems.error("machine.ca", "is required on a control plane")
         elif not ca.get("key"):
-            problems.error("machine.ca.key", "is needed on a control plane")
+            problems.error("machine.ca.key", "is required on a control plane")
     elif kind == "worker" and ca is not None:
         if ca.get("key"):
-            problems.error("machine.ca.key", "must not be on a worker")
+            problems.error("machine.ca.key", "is not allowed on a worker")
         if not ca.get("crt") and not accepted:
-            problems.error("machine.ca.crt", "or machine.acceptedCAs is needed on a worker")
+            problems.error("machine.ca.crt", "or machine.acceptedCAs is required on a worker")
 
 
 def _check_disks(machine: Values, problems: Problems) -> None:
@@ -108,21 +113,21 @@ def _check_disks(machine: Values, problems: Problems) -> None:
             continue
         partitions = disk.get("partitions", [])
         if any(not (partition or {}).get("size") for partition in partitions[:-1]):
-            problems.error(f"machine.disks[{index}]:", "only the last partition may go without a size")
+            problems.error(f"machine.disks[{index}]:", "only the last partition may omit its size")
 
 
-def check_node_subnets(place: str, subnets: list[str] | None, problems: Problems) -> None:
-    """Check the subnets of which a node takes its address."""
+def check_node_subnets(location: str, subnets: list[str] | None, problems: Problems) -> None:
+    """Check the subnets from which the kubelet selects the node IP."""
     for subnet in subnets or ():
         if not is_subnet_filter(subnet):
-            problems.error(f"{place}:", "is no subnet", value=subnet)
+            problems.error(f"{location}:", "is not a valid subnet", value=subnet)
 
 
-def check_kubelet_fields(place: str, config: Values | None, problems: Problems) -> None:
-    """Check that a kubelet's configuration leaves alone what Talos sets."""
-    for field in _KUBELET_OWN.split():
+def check_kubelet_fields(location: str, config: Values | None, problems: Problems) -> None:
+    """Check that a kubelet config does not override fields that Talos manages."""
+    for field in _MANAGED_KUBELET_FIELDS.split():
         if field in (config or {}):
-            problems.error(f"{place}:", f"{field} is Talos's own")
+            problems.error(f"{location}:", f"{field} is reserved by Talos")
 
 
 def _check_encryption(machine: Values, problems: Problems) -> None:
@@ -135,7 +140,7 @@ def _check_encryption(machine: Values, problems: Problems) -> None:
 def check_keys(keys: list[Any], problems: Problems) -> None:
     """Check the keys of an encrypted partition."""
     if not keys:
-        problems.error("", "it has no keys", "keys")
+        problems.error("", "no encryption keys are defined", "keys")
     slots = set()
     for index, key in enumerate(keys):
         slot = (key or {}).get("slot", 0)
@@ -143,45 +148,45 @@ def check_keys(keys: list[Any], problems: Problems) -> None:
             problems.error("", f"slot {slot} is used twice", "keys", index)
         slots.add(slot)
         if not any(name in (key or {}) for name in ("static", "nodeID", "kms", "tpm")):
-            problems.error("", f"the key in slot {slot} says neither static, nodeID, kms nor tpm", "keys", index)
+            problems.error("", f"the key in slot {slot} must set static, nodeID, kms or tpm", "keys", index)
 
 
 def _check_logging(machine: Values, problems: Problems) -> None:
     for index, destination in enumerate(get(machine, "logging", "destinations") or ()):
-        where = f"machine.logging.destinations[{index}]"
+        location = f"machine.logging.destinations[{index}]"
         if "endpoint" not in destination:
-            problems.error(where, "has no endpoint")
+            problems.error(location, "has no endpoint")
         else:
             url = go_url(destination["endpoint"])
             if not url.host:
-                problems.error(f"{where}.endpoint", "has no host")
+                problems.error(f"{location}.endpoint", "has no host")
             if url.scheme not in ("tcp", "udp"):
                 problems.error(
-                    f"{where}.endpoint", f"must be a tcp or udp URL, not {url.scheme or 'one without a scheme'}"
+                    f"{location}.endpoint", f"must be a tcp or udp URL, not {url.scheme or 'one without a scheme'}"
                 )
         if destination.get("format") != "json_lines":
-            problems.error(f"{where}.format", "must be json_lines", value=destination.get("format", ""))
+            problems.error(f"{location}.format", "must be json_lines", value=destination.get("format", ""))
 
 
 def _check_extensions(machine: Values, problems: Problems) -> None:
     images = [extension.get("image", "") for extension in get(machine, "install", "extensions") or ()]
     for image in sorted({image for image in images if images.count(image) > 1}):
-        problems.error("machine.install.extensions:", "stands twice", value=image)
+        problems.error("machine.install.extensions:", "is defined twice", value=image)
     if images:
-        problems.warn("machine.install.extensions", "is deprecated: build the extensions into the boot image")
+        problems.warn("machine.install.extensions", "is deprecated; build the extensions into the boot image")
 
 
 def _check_features(features: Values, kind: str, release: Release, problems: Problems) -> None:
     dns = features.get("hostDNS") or {}
     if release >= (1, 13, 0) and dns.get("forwardKubeDNSToHost") and not dns.get("enabled"):
-        problems.error("machine.features.hostDNS.forwardKubeDNSToHost", "needs hostDNS.enabled")
+        problems.error("machine.features.hostDNS.forwardKubeDNSToHost", "requires hostDNS.enabled")
     access = features.get("kubernetesTalosAPIAccess") or {}
     if access.get("enabled"):
         if kind not in ("init", "controlplane"):
-            problems.error("machine.features.kubernetesTalosAPIAccess", "is for control planes only")
+            problems.error("machine.features.kubernetesTalosAPIAccess", "is allowed only on control plane nodes")
         roles = access.get("allowedRoles", [])
         check_roles("machine.features.kubernetesTalosAPIAccess.allowedRoles", roles, problems)
         if release < (1, 12, 0) and features.get("rbac") is False:
-            problems.error("machine.features.kubernetesTalosAPIAccess", "needs rbac")
+            problems.error("machine.features.kubernetesTalosAPIAccess", "requires rbac")
     if (algorithm := features.get("nodeAddressSortAlgorithm", "").lower()) not in ("", "v1", "v2"):
-        problems.error("machine.features.nodeAddressSortAlgorithm", "is neither v1 nor v2", value=algorithm)
+        problems.error("machine.features.nodeAddressSortAlgorithm", "must be v1 or v2", value=algorithm)

@@ -1,4 +1,4 @@
-"""Checks of the documents about names, addresses, time and the firewall."""
+"""Validate the documents for hostnames, DNS, addresses, routing rules, probes, time sync and the firewall."""
 
 from collections.abc import Callable
 
@@ -15,20 +15,20 @@ from talos_stacks.machinery.urls import go_url
 from talos_stacks.machinery.values import get
 
 _KUBESPAN_MINIMUM_MTU = 1280
-# Before this release nobody looks at name servers.
-_RESOLVERS_CHECKED: Release = (1, 14, 0)
+# Earlier releases do not validate ResolverConfig.
+_RESOLVERS_VALIDATED_SINCE: Release = (1, 14, 0)
 _RESERVED_PRIORITIES = (0, 32500, 32766, 32767)
 
 
 def hostname(values: Values, problems: Problems) -> None:
     """Check a HostnameConfig."""
     auto, name = values.get("auto"), values.get("hostname", "")
-    # Some releases take `auto: off` without a host name for nothing at all.
+    # Some releases treat `auto: off` without a hostname as an empty document, and reject it.
     off_is_enough = problems.release >= (1, 13, 3) or (1, 12, 9) <= problems.release < (1, 13, 0)
     if not name and (auto is None or (auto == "off" and not off_is_enough)):
-        problems.error("", "it needs auto or hostname", "auto")
+        problems.error("", "set auto or hostname", "auto")
     if auto not in (None, "off") and name:
-        problems.error("auto", "and hostname exclude each other: set auto: off beside a hostname")
+        problems.error("auto", "and hostname are mutually exclusive; set auto: off to use a hostname")
     if auto == "talos-addr":
         problems.error("auto", "must be off or stable")
     if name:
@@ -40,11 +40,11 @@ def hostname(values: Values, problems: Problems) -> None:
 
 
 def virtual_address(values: Values, problems: Problems) -> None:
-    """Check a Layer2VIPConfig or the common part of an HCloudVIPConfig."""
+    """Check a Layer2VIPConfig, or the fields that an HCloudVIPConfig shares with it."""
     if not is_address(values.get("name", ""), zone=True):
-        problems.error("name", "must be the shared IP address")
+        problems.error("name", "must be the virtual IP address")
     if not values.get("link"):
-        problems.error("link", "is missing: say which interface")
+        problems.error("link", "is missing; set it to the name of a link")
 
 
 def hcloud_address(values: Values, problems: Problems) -> None:
@@ -66,28 +66,32 @@ def time_sync(values: Values, problems: Problems) -> None:
     """Check a TimeSyncConfig."""
     check_not_negative(values, problems, "bootTimeout")
     if "ntp" in values and "ptp" in values:
-        problems.error("", "it has ntp and ptp: use one", "ptp")
+        problems.error("", "both ntp and ptp are set; remove one", "ptp")
     if get(values, "ntp", "useNTS"):
         for server in filter(is_address, get(values, "ntp", "servers") or ()):
-            problems.error("ntp.servers:", "is an address, and NTS needs names", value=server)
+            problems.error("ntp.servers:", "is an IP address, but NTS requires hostnames", value=server)
 
 
 def resolver(values: Values, problems: Problems) -> None:
     """Check a ResolverConfig."""
-    if problems.release < _RESOLVERS_CHECKED:
+    if problems.release < _RESOLVERS_VALIDATED_SINCE:
         return
     host = values.get("hostDNS") or {}
     for key in ("forwardKubeDNSToHost", "resolveMemberNames"):
         if host.get(key) and not host.get("enabled"):
-            problems.error(f"hostDNS.{key}", "needs hostDNS.enabled")
+            problems.error(f"hostDNS.{key}", "requires hostDNS.enabled")
     servers = values.get("nameservers", ())
     for index, server in enumerate(servers):
         if not server.get("address"):
             problems.error(f"nameservers[{index}].address", "is missing")
         if ("protocol" in server) != bool(server.get("tlsServerName")):
-            problems.error(f"nameservers[{index}].tlsServerName", "belongs to the protocols DoT and DoH, which need it")
+            problems.error(
+                f"nameservers[{index}].tlsServerName", "must be set if, and only if, the protocol is DoT or DoH"
+            )
     if servers and all("protocol" in server for server in servers):
-        problems.warn("nameservers", "are all encrypted, which needs the right time: name NTP servers by address")
+        problems.warn(
+            "nameservers", "are all encrypted, which requires a correct clock; specify NTP servers by IP address"
+        )
 
 
 def dhcp(values: Values, problems: Problems) -> None:
@@ -96,7 +100,7 @@ def dhcp(values: Values, problems: Problems) -> None:
         problems.error("name", "is missing")
     with_duid = values.get("clientIdentifier") == "duid"
     if bool(values.get("duidRaw")) != with_duid:
-        problems.error("", "duidRaw and clientIdentifier: duid belong together", "clientIdentifier")
+        problems.error("", "duidRaw and clientIdentifier: duid must be set together", "clientIdentifier")
 
 
 def kubespan(values: Values, problems: Problems) -> None:
@@ -105,33 +109,33 @@ def kubespan(values: Values, problems: Problems) -> None:
         problems.error("mtu", f"must be at least {_KUBESPAN_MINIMUM_MTU}")
     for subnet in (values.get("filters") or {}).get("endpoints", ()):
         if not is_subnet_filter(subnet):
-            problems.error("filters.endpoints:", "is no subnet", value=subnet)
+            problems.error("filters.endpoints:", "is not a valid subnet", value=subnet)
 
 
 def rule(values: Values, problems: Problems) -> None:
-    """Check a NetworkRuleConfig; the first problem only, as Talos does."""
+    """Check a NetworkRuleConfig. Like Talos, report only the first problem."""
     ports = (values.get("portSelector") or {}).get("ports", [])
     if not values.get("name"):
         problems.error("name", "is missing")
     elif not ports:
         problems.error("portSelector.ports", "is empty")
-    elif problem := _overlap(ports):
+    elif problem := _port_range_problem(ports):
         problems.error("portSelector.ports:", problem)
     elif any(not entry.get("subnet") for entry in values.get("ingress", ())):
         problems.error("ingress:", "an entry has no subnet")
 
 
-def _overlap(ports: list[int | str]) -> str:
-    ranges = sorted(_range(port) for port in ports)
+def _port_range_problem(ports: list[int | str]) -> str:
+    ranges = sorted(_parse_port_range(port) for port in ports)
     for index, (low, high) in enumerate(ranges):
         if low > high:
-            return f"{low}-{high} runs backwards"
+            return f"{low}-{high} starts after it ends"
         if index and low <= ranges[index - 1][1]:
             return f"{low}-{high} overlaps {ranges[index - 1][0]}-{ranges[index - 1][1]}"
     return ""
 
 
-def _range(port: int | str) -> tuple[int, int]:
+def _parse_port_range(port: int | str) -> tuple[int, int]:
     low, _, high = str(port).partition("-")
     return int(low), int(high or low)
 
@@ -146,30 +150,30 @@ def routing_rule(values: Values, problems: Problems) -> None:
     """Check a RoutingRuleConfig."""
     name = values.get("name", "")
     if not (name.isdecimal() and int(name) < 2**32):
-        problems.error("name", "must be the priority, a number")
+        problems.error("name", "must be the rule's numeric priority")
     elif int(name) in _RESERVED_PRIORITIES:
         reserved = ", ".join(map(str, _RESERVED_PRIORITIES))
-        problems.error("", f"the priority must be from 1 to 32765 and none of {reserved}", "name")
+        problems.error("", f"the priority must be from 1 to 32765 and not one of {reserved}", "name")
     if not values.get("table") and values.get("action", "unspec") in ("unspec", "unicast"):
-        problems.error("", "it needs a table, or another action than unicast")
+        problems.error("", "set a table, or an action other than unicast")
     if values.get("fwMask") and not values.get("fwMark"):
-        problems.error("fwMask", "needs fwMark")
+        problems.error("fwMask", "requires fwMark")
 
 
 def tcp_probe(values: Values, problems: Problems) -> None:
     """Check a TCPProbeConfig."""
-    _probe(values, "endpoint", problems)
+    _check_probe(values, "endpoint", problems)
 
 
 def http_probe(values: Values, problems: Problems) -> None:
     """Check an HTTPProbeConfig."""
-    _probe(values, "url", problems)
+    _check_probe(values, "url", problems)
     url = go_url(values.get("url", ""))
     if url.text and (url.scheme not in ("http", "https") or not url.hostname):
         problems.error("url", "must be an http or https URL with a host")
 
 
-def _probe(values: Values, target: str, problems: Problems) -> None:
+def _check_probe(values: Values, target: str, problems: Problems) -> None:
     for key in ("name", target):
         if not values.get(key):
             problems.error(key, "is missing")

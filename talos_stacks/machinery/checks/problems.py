@@ -1,4 +1,4 @@
-"""What checks find, and the small checks that many of them need."""
+"""The collector for validation errors and warnings, and helpers that several checks share."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -18,10 +18,11 @@ Values = Mapping[str, Any]
 
 @dataclass
 class Problems:
-    """Errors and warnings, in the order found; `prefix` stands before each, `release` is the machine's.
+    """Collects errors and warnings in the order in which they are found.
 
-    A sentence begins with the place that it is about, from `at` in `document` on, and perhaps words behind a colon, and
-    goes on with the value in quotes where one is given. Where it cannot, the place is empty and `path` leads there.
+    A message is ``prefix``, a location, an optional quoted value and the problem. The location is a field path relative
+    to ``at`` in ``document``, optionally followed by a colon and more text. For a message that does not start with a
+    field path, pass an empty location and give the path separately. ``release`` is the node's Talos release.
     """
 
     release: Release
@@ -31,68 +32,68 @@ class Problems:
     document: str = ""
     at: Path = ()
 
-    def error(self, place: str, message: str, *path: str | int, value: str | None = None) -> None:
-        """Note what the machine refuses."""
-        self.errors.append(self._problem(place, message, path, value))
+    def error(self, location: str, message: str, *path: str | int, value: str | None = None) -> None:
+        """Record an error, for which Talos rejects the config."""
+        self.errors.append(self._problem(location, message, path, value))
 
-    def warn(self, place: str, message: str, *path: str | int, value: str | None = None) -> None:
-        """Note what the machine takes with a warning."""
-        self.warnings.append(self._problem(place, message, path, value))
+    def warn(self, location: str, message: str, *path: str | int, value: str | None = None) -> None:
+        """Record a warning, with which Talos still accepts the config."""
+        self.warnings.append(self._problem(location, message, path, value))
 
     def under(self, title: str, path: Path | None = None) -> "Problems":
-        """Return problems that go into these, with a title before each, and about places further in.
+        """Return a collector for a nested section. It adds to the same lists and prefixes messages with ``title``.
 
-        Without a path the title is one.
+        If ``path`` is omitted, the title is parsed as the path.
         """
         at = (*self.at, *(path_of(title) if path is None else path))
         return Problems(self.release, self.errors, self.warnings, f"{self.prefix}{title}: ", self.document, at)
 
     def of(self, document: str) -> "Problems":
-        """Return problems that go into these and are about another document."""
+        """Return a collector for another document. It adds to the same lists."""
         return Problems(self.release, self.errors, self.warnings, f"{document}: ", document)
 
-    def _problem(self, place: str, message: str, path: Path, value: str | None) -> Problem:
+    def _problem(self, location: str, message: str, path: Path, value: str | None) -> Problem:
         quoted = "" if value is None else f'"{value}"'
-        said = self.prefix + " ".join(filter(None, (place, quoted, message)))
+        text = self.prefix + " ".join(filter(None, (location, quoted, message)))
         return Problem(
-            said, (*self.at, *(path or path_of(place.partition(":")[0]))), document=self.document, value=value or ""
+            text, (*self.at, *(path or path_of(location.partition(":")[0]))), document=self.document, value=value or ""
         )
 
 
-def needs(*places: str) -> Callable[[Values, Problems], None]:
-    """Return the check that some fields of a document are there: `needs("name", "issuer.issuerURL")`."""
+def needs(*locations: str) -> Callable[[Values, Problems], None]:
+    """Return a check that the given fields are set, such as "name" or "issuer.issuerURL"."""
 
     def check(values: Values, problems: Problems) -> None:
-        for place in places:
-            if not get(values, *place.split(".")):
-                problems.error(place, "is missing")
+        for location in locations:
+            if not get(values, *location.split(".")):
+                problems.error(location, "is missing")
 
     return check
 
 
 def check_not_negative(values: Values, problems: Problems, *keys: str) -> None:
-    """Refuse durations and numbers below zero."""
+    """Reject negative durations and numbers."""
     for key in keys:
         if str(values.get(key, "")).startswith("-"):
             problems.error(key, "must not be negative")
 
 
 def check_at_least(values: Values, problems: Problems, key: str, seconds: int) -> None:
-    """Refuse a duration that is set and shorter."""
+    """Reject a duration that is set and shorter than ``seconds``."""
     if (text := values.get(key)) and (duration(text) or 0) < seconds * 10**9:
         problems.error(key, f"must be at least {seconds}s")
 
 
-def check_match(match: str | None, place: str, context: Context, problems: Problems) -> None:
-    """Refuse an expression that is missing or that a machine cannot use."""
+def check_match(match: str | None, location: str, context: Context, problems: Problems) -> None:
+    """Reject a missing or invalid CEL expression."""
     if not match:
-        problems.error(place, "is missing: say which")
+        problems.error(location, "is missing; set it to a CEL expression")
     elif problem := expression_problem(match, context, problems.release):
-        problems.error(f"{place}:", problem)
+        problems.error(f"{location}:", problem)
 
 
 def is_address(text: str, *, zone: bool = False) -> bool:
-    """Tell whether a text is an IP address without a prefix, and without a zone unless that is allowed."""
+    """Return whether a string is an IP address without a prefix length. ``zone`` allows an IPv6 zone."""
     try:
         ip_address(text)
     except ValueError:
@@ -101,7 +102,7 @@ def is_address(text: str, *, zone: bool = False) -> bool:
 
 
 def is_prefix(text: str) -> bool:
-    """Tell whether a text is an IP address with a prefix length."""
+    """Return whether a string is an IP address with a prefix length."""
     _, slash, bits = text.partition("/")
     if not slash or not re.fullmatch(r"0|[1-9][0-9]{0,2}", bits) or "%" in text:
         return False
@@ -113,12 +114,12 @@ def is_prefix(text: str) -> bool:
 
 
 def is_subnet_filter(text: str) -> bool:
-    """Tell whether a text is a subnet or an address, perhaps with `!` before it."""
+    """Return whether a string is a subnet or an IP address, optionally negated with ``!``."""
     bare = text.removeprefix("!")
     return is_prefix(bare) or is_address(bare)
 
 
 def has_port(text: str) -> bool:
-    """Tell whether a text is a host and a port."""
+    """Return whether a string has the form host:port."""
     host, colon, port = text.rpartition(":")
     return bool(colon and port is not None and (":" not in host or (host.startswith("[") and host.endswith("]"))))

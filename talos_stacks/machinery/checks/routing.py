@@ -1,4 +1,4 @@
-"""Checks of the documents about BGP."""
+"""Validate the BGP documents."""
 
 from collections.abc import Callable, Sequence
 from ipaddress import ip_network
@@ -17,19 +17,19 @@ def bgp(values: Values, problems: Problems) -> None:
     neighbors = values.get("neighbors", ())
     if not neighbors:
         problems.warn("neighbors", "is empty")
-    ends = [neighbor.get("address") or neighbor.get("link", "") for neighbor in neighbors]
+    peers = [neighbor.get("address") or neighbor.get("link", "") for neighbor in neighbors]
     for index, neighbor in enumerate(neighbors):
-        found = problems.under(f"neighbors[{index}]")
+        neighbor_problems = problems.under(f"neighbors[{index}]")
         if bool(neighbor.get("address")) == bool(neighbor.get("link")):
-            found.error("", "it needs either address or link")
-        elif ends[index] in ends[:index]:
-            found.error("", "stands twice", value=ends[index])
-        check_not_negative(neighbor, found, "holdTime")
-        _detection(neighbor.get("bfd"), bool(values.get("vrf")), found)
-    _imports(values.get("importRoutes", ()), values.get("name", ""), problems)
+            neighbor_problems.error("", "set either address or link")
+        elif peers[index] in peers[:index]:
+            neighbor_problems.error("", "is defined twice", value=peers[index])
+        check_not_negative(neighbor, neighbor_problems, "holdTime")
+        _check_bfd(neighbor.get("bfd"), bool(values.get("vrf")), neighbor_problems)
+    _check_imports(values.get("importRoutes", ()), values.get("name", ""), problems)
 
 
-def _detection(bfd: Values | None, in_vrf: bool, problems: Problems) -> None:
+def _check_bfd(bfd: Values | None, in_vrf: bool, problems: Problems) -> None:
     if bfd is None:
         return
     if in_vrf:
@@ -37,17 +37,19 @@ def _detection(bfd: Values | None, in_vrf: bool, problems: Problems) -> None:
     check_not_negative(bfd, problems.under("bfd"), "transmitInterval", "receiveInterval")
 
 
-def _imports(routes: Sequence[Values], name: str, problems: Problems) -> None:
+def _check_imports(routes: Sequence[Values], name: str, problems: Problems) -> None:
     sources = [route.get("bgpInstance", "") for route in routes]
     for index, route in enumerate(routes):
         if sources[index] in ("", name, *sources[:index]):
-            problems.error(f"importRoutes[{index}].bgpInstance", "must be another instance, each once")
+            problems.error(
+                f"importRoutes[{index}].bgpInstance", "must name another instance, and each instance only once"
+            )
         if not route.get("prefixes"):
             problems.error(f"importRoutes[{index}].prefixes", "is empty")
     prefixes = list(chain.from_iterable(route.get("prefixes", ()) for route in routes))
     for prefix in prefixes:
         if not _is_subnet(prefix):
-            problems.error("importRoutes:", "is no subnet: the bits behind its length must be 0", value=prefix)
+            problems.error("importRoutes:", "is not a valid subnet: its host bits must be 0", value=prefix)
     for one, other in combinations(filter(_is_subnet, prefixes), 2):
         left, right = ip_network(one), ip_network(other)
         if left.version == right.version and left.overlaps(right):

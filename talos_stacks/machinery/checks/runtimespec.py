@@ -1,4 +1,4 @@
-"""Checks of what is laid over the specification of every container: Talos writes it as JSON and reads that strictly."""
+"""Validate overrides of the base OCI runtime spec. Talos encodes them as JSON and decodes the result strictly."""
 
 from collections.abc import Iterator
 from math import isfinite
@@ -14,36 +14,36 @@ _ANYTHING = Anything()
 
 
 def check_runtime_spec(overrides: Any, problems: Problems) -> None:
-    """Refuse what JSON cannot hold, and what is of another type than in the specification."""
-    for path, wanted in _misfits(overrides, _SPEC, ()):
-        problems.error(written(path), f"must be {wanted}", *path)
+    """Reject values that JSON cannot represent, and values whose type differs from the OCI runtime spec."""
+    for path, expected in _type_errors(overrides, _SPEC, ()):
+        problems.error(written(path), f"must be {expected}", *path)
 
 
-def _misfits(value: Any, kind: Type, path: Path) -> Iterator[tuple[Path, str]]:
-    """Return the places that hold something else than they must, each with what that is."""
-    if wanted := _wanted(value, kind):
-        yield path, wanted
+def _type_errors(value: Any, kind: Type, path: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the path and the expected type of each invalid value."""
+    if expected := _expected_type(value, kind):
+        yield path, expected
     elif isinstance(value, dict):
         for key, item in value.items():
-            yield from _misfits(item, _type_of(key, kind), (*path, key))
+            yield from _type_errors(item, _type_of(key, kind), (*path, key))
     elif isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _misfits(item, kind.item if isinstance(kind, ListOf) else _ANYTHING, (*path, index))
+            yield from _type_errors(item, kind.item if isinstance(kind, ListOf) else _ANYTHING, (*path, index))
 
 
 def _type_of(key: str, kind: Type) -> Type:
-    """Return the type of what stands under a key, which JSON's reader finds in capitals too."""
+    """Return the type of the value under a key. Go's JSON decoder matches keys case-insensitively."""
     if isinstance(kind, Struct):
         return next((field.type for field in kind.fields if field.name.lower() == key.lower()), _ANYTHING)
     return kind.item if isinstance(kind, MapOf) else _ANYTHING
 
 
-def _wanted(value: Any, kind: Type) -> str:
-    """Return what must stand in the place of a value, or nothing where that can stay."""
+def _expected_type(value: Any, kind: Type) -> str:
+    """Describe the expected type, or return an empty string if the value is valid."""
     if isinstance(value, GeneralMap):
-        return "a map whose keys are text"
+        return "a map with string keys"
     if isinstance(value, float) and not isfinite(value):
-        return "a number that JSON has"
+        return "a finite number"
     if value is None or isinstance(kind, Anything):
         return ""
     if isinstance(kind, ListOf):
@@ -51,14 +51,14 @@ def _wanted(value: Any, kind: Type) -> str:
     if not isinstance(kind, Scalar):
         return "" if isinstance(value, dict) else "a map"
     if kind.name == "string":
-        return "" if isinstance(value, str) else "text"
+        return "" if isinstance(value, str) else "a string"
     if kind.name == "bool":
         return "" if isinstance(value, bool) else "true or false"
-    return "" if _is_in_range(value, kind.name) else "a whole number in its range"
+    return "" if _is_in_range(value, kind.name) else "an integer within the field's range"
 
 
 def _is_in_range(value: Any, name: str) -> bool:
-    """Tell whether a value is a number that a type such as `int` or `uint32` holds."""
+    """Return whether a value fits a Go integer type such as ``int`` or ``uint32``."""
     bits = int(name.lstrip("uint") or 64)
     low, high = (0, 2**bits) if name.startswith("u") else (-(2 ** (bits - 1)), 2 ** (bits - 1))
     return isinstance(value, int | float) and not isinstance(value, bool) and value % 1 == 0 and low <= value < high

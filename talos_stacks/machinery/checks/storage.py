@@ -1,4 +1,4 @@
-"""Checks of the documents about LVM and RAID."""
+"""Validate the LVM and RAID documents."""
 
 import re
 from collections.abc import Callable
@@ -10,41 +10,41 @@ from talos_stacks.machinery.values import get
 
 _LVM_NAME_LENGTH = 63
 _ARRAY_NAME_LENGTH = 32
-# What each type of logical volume can say, and the least of it.
-_PARTS = {"mirrors": (("raid1", "raid10"), 1), "stripes": (("raid0", "raid10"), 2)}
+# For each field, the logical volume types that support it and its minimum value.
+_RAID_FIELDS = {"mirrors": (("raid1", "raid10"), 1), "stripes": (("raid0", "raid10"), 2)}
 
 
-def _name(values: Values, most: int, problems: Problems) -> None:
-    if not re.fullmatch(f"[A-Za-z0-9_-]{{1,{most}}}", values.get("name", "")):
-        problems.error("name", f"must be 1 to {most} letters, digits, hyphens and underscores")
+def _check_name(values: Values, max_length: int, problems: Problems) -> None:
+    if not re.fullmatch(f"[A-Za-z0-9_-]{{1,{max_length}}}", values.get("name", "")):
+        problems.error("name", f"must be 1 to {max_length} letters, digits, hyphens and underscores")
 
 
-def _members(values: Values, problems: Problems) -> None:
+def _check_members(values: Values, problems: Problems) -> None:
     match = get(values, "provisioning", "volumeSelector", "match")
     check_match(match, "provisioning.volumeSelector.match", MEMBER, problems)
 
 
 def volume_group(values: Values, problems: Problems) -> None:
     """Check an LVMVolumeGroupConfig."""
-    _name(values, _LVM_NAME_LENGTH, problems)
-    _members(values, problems)
+    _check_name(values, _LVM_NAME_LENGTH, problems)
+    _check_members(values, problems)
 
 
 def array(values: Values, problems: Problems) -> None:
     """Check a RAIDArrayConfig."""
-    _name(values, _ARRAY_NAME_LENGTH, problems)
-    _members(values, problems)
+    _check_name(values, _ARRAY_NAME_LENGTH, problems)
+    _check_members(values, problems)
 
 
 def logical_volume(values: Values, problems: Problems) -> None:
     """Check an LVMLogicalVolumeConfig."""
-    _name(values, _LVM_NAME_LENGTH, problems)
+    _check_name(values, _LVM_NAME_LENGTH, problems)
     kind = values.get("type", "linear")
-    for key, (kinds, least) in _PARTS.items():
+    for key, (kinds, minimum) in _RAID_FIELDS.items():
         if key in values and kind not in kinds:
-            problems.error(key, f"is for {' and '.join(kinds)} only")
-        elif values.get(key, least) < least:
-            problems.error(key, f"must be at least {least}")
+            problems.error(key, f"is valid only for {' and '.join(kinds)}")
+        elif values.get(key, minimum) < minimum:
+            problems.error(key, f"must be at least {minimum}")
     spec = values.get("provisioning") or {}
     for key in ("volumeGroup", "maxSize"):
         if not spec.get(key):

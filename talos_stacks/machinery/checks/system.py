@@ -1,4 +1,4 @@
-"""Checks of the documents about registries, logs, extensions, the watchdog and image verification."""
+"""Validate the documents for registries, logging, extensions, the watchdog and image verification."""
 
 import re
 from collections.abc import Callable
@@ -9,21 +9,21 @@ from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import go_url
 
-_PATTERNS_WARNED: Release = (1, 13, 4)
-# From this release on a client's certificate and key are only looked at from outside.
-_PAIRS_UNREAD: Release = (1, 14, 0)
-_PATTERNS_COMPARED: Release = (1, 14, 0)
+_PATTERN_WARNINGS_SINCE: Release = (1, 13, 4)
+# From this release, Talos checks only the PEM encoding of a client certificate and key, and does not parse them.
+_PEM_ONLY_CHECK_SINCE: Release = (1, 14, 0)
+_REGISTRY_WARNING_SINCE: Release = (1, 14, 0)
 _WATCHDOG_MINIMUM = 10
 
 
-def _needs_name(values: Values, problems: Problems) -> None:
+def _require_name(values: Values, problems: Problems) -> None:
     if not values.get("name"):
         problems.error("name", "is missing")
 
 
 def registry_mirror(values: Values, problems: Problems) -> None:
     """Check a RegistryMirrorConfig."""
-    _needs_name(values, problems)
+    _require_name(values, problems)
     for index, endpoint in enumerate(values.get("endpoints", ())):
         url = endpoint.get("url", "")
         if not url:
@@ -34,32 +34,32 @@ def registry_mirror(values: Values, problems: Problems) -> None:
 
 def registry_auth(values: Values, problems: Problems) -> None:
     """Check a RegistryAuthConfig."""
-    _needs_name(values, problems)
+    _require_name(values, problems)
     if sum(bool(values.get(key)) for key in ("username", "identityToken", "auth")) > 1:
         problems.error("", "use only one of username with password, auth, identityToken", "auth")
 
 
 def registry_tls(values: Values, problems: Problems) -> None:
     """Check a RegistryTLSConfig."""
-    _needs_name(values, problems)
+    _require_name(values, problems)
     if values.get("ca") and (problem := certificate_problem(values["ca"])):
         problems.error("ca", problem)
     identity = values.get("clientIdentity")
     if identity is not None:
-        is_unread = problems.release >= _PAIRS_UNREAD
+        is_pem_only = problems.release >= _PEM_ONLY_CHECK_SINCE
         cert, key = identity.get("cert", ""), identity.get("key", "")
-        if problem := blocks_problem(cert, "CERTIFICATE") if is_unread else certificate_problem(cert):
+        if problem := blocks_problem(cert, "CERTIFICATE") if is_pem_only else certificate_problem(cert):
             problems.error("clientIdentity.cert", problem)
-        if problem := blocks_problem(key) if is_unread else key_problem(key):
+        if problem := blocks_problem(key) if is_pem_only else key_problem(key):
             problems.error("clientIdentity.key", problem)
 
 
 def extension_service(values: Values, problems: Problems) -> None:
     """Check an ExtensionServiceConfig."""
     files = values.get("configFiles", [])
-    _needs_name(values, problems)
+    _require_name(values, problems)
     if not files and not values.get("environment"):
-        problems.error("", "it has neither configFiles nor environment")
+        problems.error("", "neither configFiles nor environment is set")
     for index, file in enumerate(files):
         for key in ("content", "mountPath"):
             if not file.get(key):
@@ -70,18 +70,18 @@ def environment(values: Values, problems: Problems) -> None:
     """Check an EnvironmentConfig."""
     for name in values.get("variables", {}):
         if not re.fullmatch("[A-Za-z_][A-Za-z0-9_]*", name):
-            problems.error("", "is no name of an environment variable", "variables", name, value=name)
+            problems.error("", "is not a valid environment variable name", "variables", name, value=name)
 
 
 def event_sink(values: Values, problems: Problems) -> None:
     """Check an EventSinkConfig."""
     if not has_port(values.get("endpoint", "")):
-        problems.error("endpoint", "must be a host with a port")
+        problems.error("endpoint", "must have the form host:port")
 
 
 def kmsg_log(values: Values, problems: Problems) -> None:
     """Check a KmsgLogConfig."""
-    _needs_name(values, problems)
+    _require_name(values, problems)
     if not values.get("url"):
         problems.error("url", "is missing")
         return
@@ -118,42 +118,42 @@ def siderolink(values: Values, problems: Problems) -> None:
 def image_verification(values: Values, problems: Problems) -> None:
     """Check an ImageVerificationConfig."""
     for index, rule in enumerate(values.get("rules", ())):
-        _image_rule(rule, problems.under(f"rules[{index}]"))
+        _check_image_rule(rule, problems.under(f"rules[{index}]"))
 
 
-def _image_rule(rule: Values, problems: Problems) -> None:
+def _check_image_rule(rule: Values, problems: Problems) -> None:
     image = rule.get("image", "")
     if not image:
         problems.error("image", "is missing")
-    if problems.release >= _PATTERNS_WARNED:
-        _image_pattern(image, problems)
+    if problems.release >= _PATTERN_WARNINGS_SINCE:
+        _check_image_pattern(image, problems)
     verifiers = [key for key in ("keyless", "publicKey") if key in rule]
-    decided = [key for key in ("skip", "deny") if rule.get(key)]
-    if len(decided) + len(verifiers) != 1:
-        problems.error("", "it needs exactly one of skip, deny, keyless, publicKey")
+    actions = [key for key in ("skip", "deny") if rule.get(key)]
+    if len(actions) + len(verifiers) != 1:
+        problems.error("", "set exactly one of skip, deny, keyless, publicKey")
     if (keyless := rule.get("keyless")) is not None:
         if not keyless.get("issuer"):
             problems.error("keyless.issuer", "is missing")
         if not keyless.get("subject") and not keyless.get("subjectRegex"):
-            problems.error("keyless", "needs subject or subjectRegex")
+            problems.error("keyless", "requires subject or subjectRegex")
     if rule.get("publicKey") == {}:
         problems.error("publicKey.certificate", "is missing")
 
 
-def _image_pattern(image: str, problems: Problems) -> None:
+def _check_image_pattern(image: str, problems: Problems) -> None:
     if "@" in image:
-        problems.warn("image", "holds @, but only registry and repository are compared, never a digest")
+        problems.warn("image", "contains @, but patterns match only the registry and repository, not a digest")
     if ":" in image.partition("/")[2]:
-        problems.warn("image", "holds :, but only registry and repository are compared, never a tag")
-    if problems.release >= _PATTERNS_COMPARED:
+        problems.warn("image", "contains :, but patterns match only the registry and repository, not a tag")
+    if problems.release >= _REGISTRY_WARNING_SINCE:
         if image and _matches_nothing(image):
-            problems.warn("image", "matches no image: one such as nginx is compared as docker.io/library/nginx")
+            problems.warn("image", "matches no image; images are matched by full name, such as docker.io/library/nginx")
     elif "/" not in image and image not in ("*", ""):
-        problems.warn("image", "has no /: an image such as nginx is compared as docker.io/library/nginx")
+        problems.warn("image", "has no /; images are matched by full name, such as docker.io/library/nginx")
 
 
 def _matches_nothing(pattern: str) -> bool:
-    """Tell whether a pattern begins with no registry, which every image has."""
+    """Return whether a pattern lacks a registry. It then matches nothing, since images are matched by full name."""
     start, star, _ = pattern.partition("*")
     registry, slash, _ = start.partition("/")
     if not slash:

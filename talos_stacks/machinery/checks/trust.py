@@ -1,4 +1,4 @@
-"""Checks of the documents of Talos 1.14 about authorities, keys and who may do what."""
+"""Validate the Talos 1.14 documents for CAs, keys and authorization."""
 
 from collections.abc import Callable
 
@@ -9,15 +9,15 @@ from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_
 from talos_stacks.machinery.values import get
 
 _ROLES = ("os:admin", "os:reader", "os:operator", "os:etcd:backup", "os:impersonator")
-_LATER_ROLES = ("os:image:verifier", "os:meta:writer")  # from Talos 1.13 on
+_ROLES_SINCE_1_13 = ("os:image:verifier", "os:meta:writer")
 
 
-def check_roles(place: str, roles: list[str], problems: Problems) -> None:
-    """Check roles of Talos's API."""
-    known = (*_ROLES, *(_LATER_ROLES if problems.release >= (1, 13, 0) else ()))
+def check_roles(location: str, roles: list[str], problems: Problems) -> None:
+    """Check Talos API roles."""
+    valid = (*_ROLES, *(_ROLES_SINCE_1_13 if problems.release >= (1, 13, 0) else ()))
     for role in roles:
-        if role not in known:
-            problems.error(f"{place}:", "is no role", value=role)
+        if role not in valid:
+            problems.error(f"{location}:", "is not a Talos API role", value=role)
 
 
 def authority(values: Values, problems: Problems) -> None:
@@ -51,25 +51,25 @@ def authorizer(values: Values, problems: Problems) -> None:
     needs("name")(values, problems)
     kind = values.get("type", "")
     if kind not in AUTHORIZERS:
-        problems.error("type", f"is none of {', '.join(AUTHORIZERS)}", value=kind)
+        problems.error("type", f"must be one of {', '.join(AUTHORIZERS)}", value=kind)
     if kind == "Webhook":
         needs("webhook")(values, problems)
     elif values.get("webhook"):
-        problems.warn("webhook", "is for the type Webhook only")
+        problems.warn("webhook", "applies only to the Webhook type")
 
 
 def api_access(values: Values, problems: Problems) -> None:
     """Check a KubeTalosAPIAccessConfig."""
     if not values.get("allowedRoles"):
-        problems.warn("allowedRoles", "is empty, so that nobody has access")
+        problems.warn("allowedRoles", "is empty, so no access is granted")
     check_roles("allowedRoles", values.get("allowedRoles", ()), problems)
 
 
 def discovery_identity(values: Values, problems: Problems) -> None:
-    """Check a DiscoveryIdentityConfig, whose secret is of the form of WireGuard's keys."""
+    """Check a DiscoveryIdentityConfig. Its secret has the same format as a WireGuard key."""
     needs("clusterID")(values, problems)
     if not is_wireguard_key(values.get("clusterSecret", "")):
-        problems.error("clusterSecret", "is not base64 of 32 bytes")
+        problems.error("clusterSecret", "must be 32 bytes encoded in base64")
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {

@@ -1,4 +1,4 @@
-"""Checks of the documents about volumes and of the expressions that select disks."""
+"""Validate the volume documents and their disk selectors."""
 
 import re
 from collections.abc import Callable
@@ -13,43 +13,43 @@ from talos_stacks.machinery.values import get
 _LABEL_LENGTH = 36
 _PREFIX_LENGTH = 2
 _SYSTEM_VOLUMES = ("STATE", "EPHEMERAL", "IMAGECACHE")
-# Directories of EPHEMERAL, which can have partitions of their own from this release on. It looks at mounts closely too.
+# Directories in EPHEMERAL that can have their own partitions from Talos 1.14. That release also validates mounts.
 _MOVABLE_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
-_MOVABLE: Release = (1, 14, 0)
+_MOVABLE_SINCE: Release = (1, 14, 0)
 _FILESYSTEMS = ("none", "xfs", "ext4", "btrfs")
 _SCRUB_MINIMUM = 10
 
 
-def _name(values: Values, problems: Problems, limited: bool = True) -> None:
+def _check_name(values: Values, problems: Problems, limited: bool = True) -> None:
     name = values.get("name", "")
     if not name:
         problems.error("name", "is missing")
     if limited and len(name) > _LABEL_LENGTH - _PREFIX_LENGTH:
         problems.error("name", f"must have at most {_LABEL_LENGTH - _PREFIX_LENGTH} characters")
     if not re.fullmatch("[A-Za-z0-9-]*", name):
-        problems.error("name", "may hold letters, digits and hyphens only")
+        problems.error("name", "may contain only letters, digits and hyphens")
 
 
 def size_of(text: str) -> int:
-    """Return the bytes of a size without its sign, 0 for none."""
+    """Return the absolute value of a size in bytes, or 0 for an empty string."""
     return bytes_of(text.removeprefix("-")) if text else 0
 
 
-def _provisioning(values: Values, problems: Problems, needed: bool = True, sizes: bool = True) -> None:
+def _check_provisioning(values: Values, problems: Problems, required: bool = True, sizes: bool = True) -> None:
     spec = values.get("provisioning") or {}
     match = get(spec, "diskSelector", "match")
-    if match or needed:
+    if match or required:
         check_match(match, "provisioning.diskSelector.match", DISK, problems)
     low, high = spec.get("minSize", ""), spec.get("maxSize", "")
     if not sizes:
         if low or high or "grow" in spec:
-            problems.error("provisioning:", "minSize, maxSize and grow mean nothing for a whole disk")
+            problems.error("provisioning:", "minSize, maxSize and grow do not apply to a whole disk")
         return
     if low and high and "%" not in high and not high.startswith("-"):
         if size_of(low) > size_of(high):
             problems.error("provisioning.minSize", "is greater than maxSize")
-    elif needed and not low and not high:
-        problems.error("provisioning.minSize", "or maxSize is missing: say how large")
+    elif required and not low and not high:
+        problems.error("provisioning.minSize", "or maxSize is missing; set at least one of them")
     if low.startswith("-"):
         problems.error("provisioning.minSize", "must not be negative")
 
@@ -58,7 +58,7 @@ def _is_encrypted(spec: Values) -> bool:
     return bool(spec.get("provider", "none") != "none" or spec.get("keys"))
 
 
-def _encryption(values: Values, problems: Problems) -> None:
+def _check_encryption(values: Values, problems: Problems) -> None:
     spec = values.get("encryption") or {}
     if not _is_encrypted(spec):
         return
@@ -72,7 +72,7 @@ def _encryption(values: Values, problems: Problems) -> None:
                 problems.error("encryption:", f"the TPM has no PCR {pcr}")
 
 
-def _filesystem(values: Values, problems: Problems) -> None:
+def _check_filesystem(values: Values, problems: Problems) -> None:
     spec = values.get("filesystem") or {}
     kind = spec.get("type", "none")
     if kind not in _FILESYSTEMS:
@@ -80,94 +80,94 @@ def _filesystem(values: Values, problems: Problems) -> None:
     elif kind not in ("none", "xfs"):
         for key in ("projectQuotaSupport", "xfs"):
             if spec.get(key) not in (None, False):
-                problems.error(f"filesystem.{key}", "is for xfs only")
+                problems.error(f"filesystem.{key}", "is valid only for xfs")
 
 
 def trim(values: Values, problems: Problems) -> None:
-    """Check a FilesystemTrimConfig, or what a volume says of it."""
+    """Check a FilesystemTrimConfig, or the trim section of a volume."""
     check_not_negative(values, problems, "interval")
 
 
 def scrub(values: Values, problems: Problems) -> None:
-    """Check a FilesystemScrubConfig, or what a volume says of it."""
+    """Check a FilesystemScrubConfig, or the scrub section of a volume."""
     check_at_least(values, problems, "interval", _SCRUB_MINIMUM)
 
 
-def _upkeep(values: Values, problems: Problems) -> None:
+def _check_trim_and_scrub(values: Values, problems: Problems) -> None:
     trim(values.get("trim") or {}, problems.under("trim"))
     scrub(values.get("scrub") or {}, problems.under("scrub"))
 
 
 def user_volume(values: Values, problems: Problems) -> None:
     """Check a UserVolumeConfig."""
-    _name(values, problems)
+    _check_name(values, problems)
     kind = values.get("volumeType", "partition")
     if kind == "directory":
-        _directory(values, problems)
+        _check_directory(values, problems)
     elif kind in ("disk", "partition"):
-        _provisioning(values, problems, sizes=kind == "partition")
-        _filesystem(values, problems)
-        _encryption(values, problems)
+        _check_provisioning(values, problems, sizes=kind == "partition")
+        _check_filesystem(values, problems)
+        _check_encryption(values, problems)
     else:
         problems.error("volumeType", f"{kind} is not supported")
-    _upkeep(values, problems)
+    _check_trim_and_scrub(values, problems)
 
 
-def _directory(values: Values, problems: Problems) -> None:
+def _check_directory(values: Values, problems: Problems) -> None:
     mount = values.get("mount") or {}
-    said = {
+    sections = {
         "provisioning": values.get("provisioning"),
         "encryption": _is_encrypted(values.get("encryption") or {}),
         "filesystem": values.get("filesystem"),
-        "mount": "disableAccessTime" in mount if problems.release >= _MOVABLE else mount,
+        "mount": "disableAccessTime" in mount if problems.release >= _MOVABLE_SINCE else mount,
     }
-    for part, is_said in said.items():
-        if is_said:
-            problems.error(part, "means nothing for a directory")
+    for part, is_set in sections.items():
+        if is_set:
+            problems.error(part, "does not apply to a directory")
 
 
 def whole_volume(values: Values, problems: Problems) -> None:
     """Check a RawVolumeConfig or a SwapVolumeConfig."""
-    _name(values, problems)
-    _provisioning(values, problems)
-    _encryption(values, problems)
+    _check_name(values, problems)
+    _check_provisioning(values, problems)
+    _check_encryption(values, problems)
 
 
 def system_volume(values: Values, problems: Problems) -> None:
     """Check a VolumeConfig."""
     name = values.get("name", "")
-    known = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if problems.release >= _MOVABLE else ())
-    if name not in known:
-        problems.error("name", f"must be one of {', '.join(known)}")
+    valid = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if problems.release >= _MOVABLE_SINCE else ())
+    if name not in valid:
+        problems.error("name", f"must be one of {', '.join(valid)}")
         return
     if name == "STATE":
         if values.get("provisioning"):
             problems.error("provisioning", "cannot be set for STATE")
         if any(key.get("lockToState") for key in (values.get("encryption") or {}).get("keys", ())):
             problems.error("encryption:", "STATE cannot lock a key to itself")
-    if problems.release >= _MOVABLE and values.get("mount"):
+    if problems.release >= _MOVABLE_SINCE and values.get("mount"):
         if name in ("STATE", "IMAGECACHE"):
             problems.error("mount", f"cannot be set for {name}")
         elif name in _MOVABLE_VOLUMES and not values.get("provisioning"):
-            problems.error("mount", f"needs provisioning: {name} is a directory otherwise")
+            problems.error("mount", f"requires provisioning: {name} is a directory without it")
     if name == "IMAGECACHE" and values.get("filesystem"):
         problems.error("filesystem", "cannot be set for IMAGECACHE")
-    _provisioning(values, problems, needed=False)
-    _encryption(values, problems)
-    _upkeep(values, problems)
+    _check_provisioning(values, problems, required=False)
+    _check_encryption(values, problems)
+    _check_trim_and_scrub(values, problems)
 
 
 def existing_volume(values: Values, problems: Problems) -> None:
     """Check an ExistingVolumeConfig."""
-    _name(values, problems, limited=False)
+    _check_name(values, problems, limited=False)
     match = get(values, "discovery", "volumeSelector", "match")
     check_match(match, "discovery.volumeSelector.match", VOLUME, problems)
-    _upkeep(values, problems)
+    _check_trim_and_scrub(values, problems)
 
 
 def external_volume(values: Values, problems: Problems) -> None:
     """Check an ExternalVolumeConfig."""
-    _name(values, problems)
+    _check_name(values, problems)
     kind = values.get("filesystemType", "none")
     if kind != "virtiofs":
         problems.error("filesystemType", f"{kind} is not supported")

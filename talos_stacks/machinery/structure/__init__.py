@@ -1,7 +1,7 @@
-"""The structure of a machine configuration: which keys, which types, in which release of Talos.
+"""The machine config schema: the keys and types that each Talos release supports.
 
-The tables are data files, one for each minor release, written from the types of Talos's own library (`make structure`)
-or, where that cannot be had, from what their `source` says.
+There is one table in releases/ per minor release. ``make structure`` generates the tables from the types in Talos's Go
+library. If the library is not available for a release, the table's ``source`` names its origin.
 """
 
 import json
@@ -24,23 +24,23 @@ from talos_stacks.machinery.structure.notation import (
 MINORS = ((1, 10), (1, 11), (1, 12), (1, 13), (1, 14))
 
 
-def _table(minor: tuple[int, int]) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(get_data(__name__, f"releases/{minor[0]}.{minor[1]}.json") or b"")
-    return found
+def _load_table(minor: tuple[int, int]) -> dict[str, Any]:
+    table: dict[str, Any] = json.loads(get_data(__name__, f"releases/{minor[0]}.{minor[1]}.json") or b"")
+    return table
 
 
-_TABLES = {minor: _table(minor) for minor in MINORS}
+_TABLES = {minor: _load_table(minor) for minor in MINORS}
 STRUCTS = read_tables({minor: table["structures"] for minor, table in _TABLES.items()})
 V1ALPHA1 = STRUCTS["V1Alpha1"]
 DOCUMENTS = {struct.name: struct for struct in STRUCTS.values() if struct.document}
 CONFLICTS: dict[str, tuple[str, ...]] = {
     kind: tuple(others) for table in _TABLES.values() for kind, others in table["conflicts"].items()
 }
-"""Kinds of which two documents of the same name exclude each other."""
+"""For each document kind, the kinds that cannot have a document with the same name."""
 
 
 @cache
 def is_named(kind: str) -> bool:
-    """Tell whether documents of a kind are told apart by their name."""
+    """Return whether documents of a kind are identified by a name."""
     struct = DOCUMENTS.get(kind)
     return struct is not None and any(field.name == "name" for field in struct.fields)

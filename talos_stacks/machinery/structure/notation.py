@@ -1,18 +1,18 @@
-"""The notation of the structure tables: how a text says what a field holds, and how releases are put together.
+"""Parse the type notation of the structure tables, and combine the tables of all releases into one schema.
 
-A table is the data file of one minor release. Its structures (`document X`: those of a kind of documents) have their
-fields in the order in which Talos writes them, each with a text:
+A table describes one minor release. It lists each struct (``document X`` for a document kind) with its fields, in the
+order in which Talos writes them. The type of a field is written as follows:
 
-    string, int, duration ...   a scalar (machinery.scalars)
-    (none|xfs|ext4)             one of those words; the first stands for an absent value
-    Name                        a structure of the table
-    any                         a map of anything
-    [T]  {T}                    a list of T, a map from string to T
-    T?                          may be unset, which is not the same as empty: an empty one is kept, written and merged
+    string, int, duration ...   a scalar (see scalars.py)
+    (none|xfs|ext4)             an enum; the first name is the zero value
+    Name                        another struct in the table
+    any                         a free-form map
+    [T]  {T}                    a list of T; a map from string to T
+    T?                          optional: unset differs from empty, and an empty value is kept, written and merged
     T!                          written even when empty
-    T=                          a patch replaces it, where it would be merged or appended
-    [T]@key  [T]@key=           items with the same `key` are merged (or replaced), the others appended
-    T since 1.12.4              not in the patch releases before
+    T=                          replaced by a patch, instead of merged or appended
+    [T]@key  [T]@key=           items with the same key are merged (or replaced), and other items are appended
+    T since 1.12.4              added in this patch release
 """
 
 import re
@@ -30,24 +30,24 @@ OLDEST: Release = (1, 0, 0)
 
 @dataclass(frozen=True)
 class Scalar:
-    """One value; `name` is how machinery.scalars knows its kind."""
+    """A scalar type, identified by its name in scalars.py."""
 
     name: str
 
     @cached_property
     def kind(self) -> Kind:
-        """What it accepts, and how it is written."""
+        """The type's parser, zero value and serialization."""
         return kind_of(self.name)
 
 
 @dataclass(frozen=True)
 class Anything:
-    """A map whose contents Talos hands on as they are."""
+    """A free-form map, which Talos passes through unchanged."""
 
 
 @dataclass(frozen=True)
 class ListOf:
-    """A list; items with the same `key` are merged, or replaced where `replaces` is set."""
+    """A list. Items with the same ``key`` are merged, or replaced if ``replaces`` is set."""
 
     item: "Type"
     item_optional: bool = False
@@ -57,7 +57,7 @@ class ListOf:
 
 @dataclass(frozen=True)
 class MapOf:
-    """A map from strings; `overrides` takes values of a patch as they are, even empty ones."""
+    """A map with string keys. With ``overrides``, values from a patch always win, even empty ones."""
 
     item: "Type"
     item_optional: bool = False
@@ -66,7 +66,7 @@ class MapOf:
 
 @dataclass
 class Struct:
-    """A structure with named fields; `document` where it is a document of its own, known since a release."""
+    """A struct with named fields. ``document`` marks a document kind, and ``since`` is the release that added it."""
 
     name: str
     document: bool = False
@@ -75,16 +75,16 @@ class Struct:
 
     @cached_property
     def by_name(self) -> dict[str, "Field"]:
-        """The fields by key, of several the oldest: one whose type a release changes stands there more than once."""
+        """The fields by key. If a field's type changed between releases, this has the oldest definition."""
         return {item.name: item for item in reversed(self.fields)}
 
     def at(self, release: Release) -> dict[str, "Field"]:
-        """Return the fields that a release knows, by key, in the order in which they are written."""
-        found = self._by_release.get(release)
-        if found is None:
-            found = {item.name: item for item in self.fields if item.since <= release <= item.until}
-            self._by_release[release] = found
-        return found
+        """Return the fields that a release supports, by key and in serialization order."""
+        fields = self._by_release.get(release)
+        if fields is None:
+            fields = {item.name: item for item in self.fields if item.since <= release <= item.until}
+            self._by_release[release] = fields
+        return fields
 
     _by_release: dict[Release, dict[str, "Field"]] = field(default_factory=dict, repr=False)
 
@@ -94,7 +94,7 @@ Type: TypeAlias = Scalar | Anything | ListOf | MapOf | Struct
 
 @dataclass(frozen=True)
 class Field:
-    """One key of a structure."""
+    """A struct field. ``optional``, ``written`` and ``replaces`` are the flags ``?``, ``!`` and ``=``."""
 
     name: str
     type: Type
@@ -113,9 +113,9 @@ Table: TypeAlias = Mapping[str, Mapping[str, str]]
 
 
 def read_tables(tables: Mapping[Minor, Table]) -> dict[str, Struct]:
-    """Return the structures of the releases given, the oldest first, by their names in the tables.
+    """Combine the tables, given oldest first, and return the structs by their names in the tables.
 
-    A field says the releases that know it where not every one does that knows its structure.
+    A field has ``since`` or ``until`` set only if it does not exist in every release that has its struct.
     """
     structs: dict[str, Struct] = {}
     for minor, table in tables.items():
@@ -126,56 +126,56 @@ def read_tables(tables: Mapping[Minor, Table]) -> dict[str, Struct]:
     for name, struct in structs.items():
         if struct.document:
             struct.fields = [Field("apiVersion", Scalar("string")), Field("kind", Scalar("string"), written=True)]
-        known = {minor: table[name] for minor, table in tables.items() if name in table}
-        struct.fields.extend(_fields(known, structs))
+        by_minor = {minor: table[name] for minor, table in tables.items() if name in table}
+        struct.fields.extend(_combine_fields(by_minor, structs))
     return structs
 
 
-def _fields(tables: Mapping[Minor, Mapping[str, str]], structs: dict[str, Struct]) -> Iterator[Field]:
+def _combine_fields(tables: Mapping[Minor, Mapping[str, str]], structs: dict[str, Struct]) -> Iterator[Field]:
     minors = list(tables)
-    for name in _in_order([list(table) for table in tables.values()]):
-        said = [table.get(name) for table in tables.values()]
-        for index, notation in enumerate(said):
-            if notation is None or (index and said[index - 1] == notation):
+    for name in _merge_field_order([list(table) for table in tables.values()]):
+        notations = [table.get(name) for table in tables.values()]
+        for index, notation in enumerate(notations):
+            if notation is None or (index and notations[index - 1] == notation):
                 continue
-            last = next((end for end in range(index, len(said)) if said[end] != notation), len(said)) - 1
+            last = next((end for end in range(index, len(notations)) if notations[end] != notation), len(notations)) - 1
             since = OLDEST if index == 0 else (*minors[index], 0)
-            until = NEWEST if last == len(said) - 1 else (*minors[last], 999)
-            yield _field(name, notation, since, until, structs)
+            until = NEWEST if last == len(notations) - 1 else (*minors[last], 999)
+            yield _parse_field(name, notation, since, until, structs)
 
 
-def _in_order(names: list[list[str]]) -> list[str]:
-    """Return every name once, in the newest order, with those of older releases behind what they stood behind."""
-    found = list(names[-1])
+def _merge_field_order(names: list[list[str]]) -> list[str]:
+    """Return all field names in the newest order. A removed field stays after the field that preceded it."""
+    ordered = list(names[-1])
     for older in reversed(names[:-1]):
-        for before, name in zip([None, *older], older, strict=False):
-            if name not in found:
-                found.insert(found.index(before) + 1 if before else 0, name)
-    return found
+        for previous, name in zip([None, *older], older, strict=False):
+            if name not in ordered:
+                ordered.insert(ordered.index(previous) + 1 if previous else 0, name)
+    return ordered
 
 
-def _field(name: str, text: str, since: Release, until: Release, structs: dict[str, Struct]) -> Field:
+def _parse_field(name: str, text: str, since: Release, until: Release, structs: dict[str, Struct]) -> Field:
     notation, _, patch = text.partition(" since ")
     if patch:
-        since = _release(patch)
+        since = _parse_release(patch)
     bare = notation if "@" in notation else notation.rstrip("?!=")
     flags = notation[len(bare) :]
-    if bare.startswith("{") and "=" in flags:  # which is the map's own
+    if bare.startswith("{") and "=" in flags:  # this flag belongs to the map type, not to the field
         bare, flags = f"{bare}=", flags.replace("=", "", 1)
-    return Field(name, _type(bare, structs), "?" in flags, "!" in flags, "=" in flags, since, until)
+    return Field(name, _parse_type(bare, structs), "?" in flags, "!" in flags, "=" in flags, since, until)
 
 
-def _type(notation: str, structs: dict[str, Struct]) -> Type:
+def _parse_type(notation: str, structs: dict[str, Struct]) -> Type:
     if match := _LIST.match(notation):
-        item, optional = _type(match["item"], structs), bool(match["optional"])
+        item, optional = _parse_type(match["item"], structs), bool(match["optional"])
         return ListOf(item, optional, match["key"] or "", bool(match["replaces"]))
     if match := _MAP.match(notation):
-        return MapOf(_type(match["item"], structs), bool(match["optional"]), bool(match["overrides"]))
+        return MapOf(_parse_type(match["item"], structs), bool(match["optional"]), bool(match["overrides"]))
     if notation == "any":
         return Anything()
     return Scalar(notation) if is_scalar(notation) else structs[notation]
 
 
-def _release(text: str) -> Release:
+def _parse_release(text: str) -> Release:
     major, minor, patch = (int(part) for part in text.split("."))
     return major, minor, patch

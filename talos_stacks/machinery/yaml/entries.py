@@ -1,4 +1,4 @@
-"""YAML as a tree of entries: each value with its place, the line of its key and its node; nothing converted."""
+"""View YAML as a tree of entries, each with its path, line and node. Values are not converted."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,12 +20,12 @@ from talos_stacks.machinery.yaml.load import (
 )
 
 PATCH = "$patch"
-"""The key under which a patch says that something is to go."""
+"""The key of a patch directive, as in ``$patch: delete``."""
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A value in a document: where it stands, the line of its key, and its node."""
+    """A value in a document, with its path, the line of its key, and its node."""
 
     path: Path
     line: int
@@ -33,12 +33,12 @@ class Entry:
 
     @property
     def text(self) -> str:
-        """A scalar as it is written, without quotes; empty for anything else."""
+        """The text of a scalar without quotes. Empty for a list or a map."""
         return str(self.node.value) if isinstance(self.node, ScalarNode) else ""
 
     @property
     def is_empty(self) -> bool:
-        """Nothing, an empty list or an empty map."""
+        """Whether the value is null, an empty list or an empty map."""
         return is_null(self.node) if isinstance(self.node, ScalarNode) else not self.node.value
 
     @cached_property
@@ -50,26 +50,30 @@ class Entry:
 
     @property
     def given(self) -> tuple["Entry", ...]:
-        """The same without those that a patch deletes."""
+        """The entries of a list, except those with a ``$patch`` directive."""
         return tuple(item for item in self.items if item.get(PATCH) is None)
 
     @cached_property
     def pairs(self) -> tuple["Entry", ...]:
-        """The values of a map, each under its key, as they are written."""
+        """The entries of a map as written, with ``<<`` not expanded."""
         if not isinstance(self.node, MappingNode):
             return ()
         return tuple(Entry((*self.path, _key(key)), line(key), value) for key, value in self.node.value)
 
     @cached_property
     def keys(self) -> tuple["Entry", ...]:
-        """The values of a map with what `<<` brings in."""
+        """The entries of a map, including those merged with ``<<``."""
         if all(pair.path[-1] != "<<" for pair in self.pairs):
             return self.pairs
-        own = {pair.path[-1] for pair in self.pairs}
-        found: list[Entry] = []
+        explicit_keys = {pair.path[-1] for pair in self.pairs}
+        entries: list[Entry] = []
         for pair, (key, _) in zip(self.pairs, self.node.value, strict=True):
-            found += [each for each in self._merged(pair) if each.path[-1] not in own] if is_merge(key) else [pair]
-        return tuple(found)
+            entries += (
+                [entry for entry in self._merged(pair) if entry.path[-1] not in explicit_keys]
+                if is_merge(key)
+                else [pair]
+            )
+        return tuple(entries)
 
     def _merged(self, pair: "Entry") -> Iterator["Entry"]:
         for part in pair.items or (pair,):
@@ -80,39 +84,39 @@ class Entry:
         return {child.path[-1]: child for child in reversed(self.keys)}
 
     def get(self, *path: str) -> "Entry | None":
-        """The value at a path of keys below this one, or None; of a key that stands there twice, the first."""
+        """Return the entry at a relative path, or None. For a duplicate key, return the first entry."""
         entry: Entry | None = self
         for name in path:
             entry = entry._by_key.get(name) if entry else None
         return entry
 
     def listed(self, *path: str) -> tuple["Entry", ...]:
-        """What is given in the list at a path of keys below this one; none where there is no list."""
+        """Return the ``given`` entries of the list at a relative path, or none if there is no such list."""
         entry = self.get(*path)
         return entry.given if entry else ()
 
     def walk(self) -> Iterator["Entry"]:
-        """This value and everything below it, in the order of the text."""
+        """Yield this entry and all of its descendants, in document order."""
         yield self
         for child in (*self.keys, *self.items):
             yield from child.walk()
 
 
 def roots(text: str) -> tuple[Entry, ...]:
-    """The documents of a text, empty ones left out; raises ConfigError with one problem where it is not YAML."""
+    """Return the root entry of each non-empty document. Raises ConfigError with one problem for invalid YAML."""
     try:
         nodes = compose(text)
     except ConfigError as error:
-        raise ConfigError(_in_words(error.problems[0], text)) from None
-    except Exception:  # whatever else the parser says of such a text
-        raise ConfigError("cannot be read") from None
+        raise ConfigError(_explain_syntax_error(error.problems[0], text)) from None
+    except Exception:  # the parser can raise other exceptions for malformed input
+        raise ConfigError("cannot be parsed") from None
     return tuple(Entry((), line(node), node) for node in nodes if not (isinstance(node, ScalarNode) and is_null(node)))
 
 
-def _in_words(problem: Problem, text: str) -> Problem:
-    last = text.rstrip().count("\n") + 1  # where a text ends too early, its end is after the last line
-    place = None if problem.line is None else min(problem.line, last)
-    return Problem(indentation_fault(text, place) or problem.message, line=place)
+def _explain_syntax_error(problem: Problem, text: str) -> Problem:
+    last = text.rstrip().count("\n") + 1  # for truncated input, the parser reports the line after the last one
+    error_line = None if problem.line is None else min(problem.line, last)
+    return Problem(indentation_fault(text, error_line) or problem.message, line=error_line)
 
 
 def _key(node: Node) -> str:

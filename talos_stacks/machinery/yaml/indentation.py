@@ -1,38 +1,40 @@
-"""What is wrong with the indentation of a text that is not YAML, which the parser says in words about its own work."""
+"""Diagnose indentation errors, which the YAML parser reports only in terms of its internal state."""
 
-_TAB = "it is indented with a tab, and YAML takes spaces only"
-_MISFIT = "its indentation does not fit the line above"
+_TAB = "the line is indented with a tab, but YAML allows only spaces"
+_MISALIGNED = "the indentation does not match the lines above"
 
 
 def indentation_fault(text: str, line: int | None) -> str | None:
-    """What is wrong with the indentation of a line, counted from 1; None where something else is."""
+    """Describe the indentation error on a line (starting at 1), or return None if the indentation is fine."""
     rows = text.split("\n")
     if line is None or line > len(rows):
         return None
     row = rows[line - 1]
     if "\t" in row[: len(row) - len(row.lstrip())]:
         return _TAB
-    return None if _fits(row, [each for each in rows[: line - 1] if _says_something(each)]) else _MISFIT
+    return (
+        None if _is_aligned(row, [previous for previous in rows[: line - 1] if _has_content(previous)]) else _MISALIGNED
+    )
 
 
-def _fits(row: str, above: list[str]) -> bool:
-    """Whether a row stands below a key that is open, or beside something in one of the levels that are."""
-    here = _indent(row)
-    if not row.strip() or not above or here == _indent(above[-1]):
+def _is_aligned(row: str, above: list[str]) -> bool:
+    """Return whether a row is nested under an open key, or aligned with one of the open levels."""
+    indent = _indent(row)
+    if not row.strip() or not above or indent == _indent(above[-1]):
         return True
-    if here > max(_levels(above[-1])):
+    if indent > max(_levels(above[-1])):
         return above[-1].rstrip().endswith((":", "-", "|", ">", ",", "{", "["))
-    lowest = here + 1
-    for each in reversed(above):  # up to the level that the row may stand in
-        if here in _levels(each) and _indent(each) < lowest:
+    lowest = indent + 1
+    for previous in reversed(above):  # search upward for the level that the row belongs to
+        if indent in _levels(previous) and _indent(previous) < lowest:
             return True
-        if _indent(each) < here:
+        if _indent(previous) < indent:
             return False
     return False
 
 
 def _levels(row: str) -> set[int]:
-    """Where something may stand beside what is in a row: an entry of a list is in two levels, or more."""
+    """Return the columns at which a sibling of a row can start. Each list marker in the row adds one."""
     levels = {_indent(row)}
     rest = row.lstrip()
     while rest.startswith("- "):
@@ -45,5 +47,5 @@ def _indent(row: str) -> int:
     return len(row) - len(row.lstrip(" "))
 
 
-def _says_something(row: str) -> bool:
+def _has_content(row: str) -> bool:
     return bool(row.strip()) and not row.lstrip().startswith("#")

@@ -1,4 +1,4 @@
-"""What a YAML scalar means to Talos's reader before any field's wish: its tag, and its value in Go's types."""
+"""Resolve a YAML scalar to a tag and a value as Talos's parser does, regardless of the target field."""
 
 import base64
 import binascii
@@ -17,7 +17,7 @@ PLAIN = "plain"
 STRING = "tag:yaml.org,2002:str"
 _STANDARD = "tag:yaml.org,2002:"
 _NULL = frozenset(("", "~", "null", "Null", "NULL"))
-_WORDS: dict[str, tuple[str, Any]] = {
+_KEYWORDS: dict[str, tuple[str, Any]] = {
     **dict.fromkeys(_NULL, ("null", None)),
     **dict.fromkeys(("true", "True", "TRUE"), ("bool", True)),
     **dict.fromkeys(("false", "False", "FALSE"), ("bool", False)),
@@ -30,21 +30,21 @@ _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?"
 
 
 def is_null(node: ScalarNode) -> bool:
-    """Tell whether a scalar leaves its field unset."""
+    """Return whether a scalar is null, which leaves its field unset."""
     return node.tag in (PLAIN, _STANDARD + "null") and node.value in _NULL
 
 
 def plain(node: ScalarNode) -> Any:
-    """Return what a scalar means where anything may stand: None, bool, int, float, a date (Verbatim) or text.
+    """Resolve a scalar in a free-form map to None, a bool, an int, a float, a date (``Verbatim``) or a string.
 
-    `0o644`, `0x1f`, `0b11`, `0644` (octal) and `1_000` are integers, `08` is a float; `off`, `yes` and their kind are
-    text. Raises ConfigError where the value does not fit its tag.
+    0o644, 0x1f, 0b11, 0644 (octal) and 1_000 are integers, and 08 is a float. YAML 1.1 booleans such as off and yes
+    are strings. Raises ConfigError if the value does not match its tag.
     """
     return meaning(node)[1]
 
 
 def text_of(node: ScalarNode) -> str:
-    """Return a scalar's text where text is wanted, decoded where it is `!!binary`; raises ConfigError as plain does."""
+    """Return a scalar as a string, decoding ``!!binary``. Raises ConfigError if the value does not match its tag."""
     if node.tag in (PLAIN, STRING):
         return str(node.value)
     tag, value = meaning(node)
@@ -52,7 +52,7 @@ def text_of(node: ScalarNode) -> str:
 
 
 def meaning(node: ScalarNode) -> tuple[str, Any]:
-    """Return the tag that counts (null, bool, int, float, timestamp, str, binary or another) and the value."""
+    """Return a scalar's resolved tag (null, bool, int, float, timestamp, str, binary or a custom one) and value."""
     text: str = node.value
     if node.tag == STRING:
         return "str", text
@@ -60,45 +60,45 @@ def meaning(node: ScalarNode) -> tuple[str, Any]:
         return implied(text)
     tag = node.tag.removeprefix(_STANDARD)
     if tag == "binary":
-        return tag, _binary(node)
+        return tag, _decode_binary(node)
     if tag not in ("null", "bool", "int", "float", "timestamp"):
         return tag, text
-    found, value = implied(text, dates=tag == "timestamp")
-    if (tag, found) == ("float", "int") and abs(value) < 1 << 63:
+    inferred, value = implied(text, dates=tag == "timestamp")
+    if (tag, inferred) == ("float", "int") and abs(value) < 1 << 63:
         return "float", float(value)
-    if found != tag:
-        raise _refused(node, f"the value does not fit its tag !!{tag}")
-    return found, value
+    if inferred != tag:
+        raise _node_error(node, f"the value does not match its tag !!{tag}")
+    return inferred, value
 
 
 def implied(text: str, *, dates: bool = True) -> tuple[str, Any]:
-    """Return the tag and the value of a plain scalar."""
-    if text in _WORDS:
-        return _WORDS[text]
+    """Infer the tag and the value of a plain scalar."""
+    if text in _KEYWORDS:
+        return _KEYWORDS[text]
     if text[0] == ".":
-        return _float(text)
+        return _parse_float(text)
     if text[0] not in "+-0123456789":
         return "str", text
     if dates and (stamp := timestamp(text)):
         return "timestamp", Verbatim(stamp)
     digits = text.replace("_", "")
-    if _INTEGER.fullmatch(digits) and (number := integer(digits)) is not None:
+    if _INTEGER.fullmatch(digits) and (number := _parse_integer(digits)) is not None:
         return "int", number
-    found, value = _float(digits)
-    return (found, value) if found == "float" else ("str", text)
+    inferred, value = _parse_float(digits)
+    return (inferred, value) if inferred == "float" else ("str", text)
 
 
-def integer(digits: str) -> int | None:
-    """Return the number of digits in Go's notations, or None where it has more than 64 bits."""
+def _parse_integer(digits: str) -> int | None:
+    """Parse an integer in one of Go's notations. Return None if it does not fit in 64 bits."""
     sign = -1 if digits[0] == "-" else 1
     body = digits.lstrip("+-").lower()
     base = {"0x": 16, "0b": 2, "0o": 8}.get(body[:2], 8 if len(body) > 1 and body[0] == "0" else 10)
     number = sign * int(body[2:] if body[1:2] in ("x", "b", "o") else body, base)
-    most = 1 << 63 if digits[0] in "+-" else 1 << 64
-    return number if -(1 << 63) <= number < most else None
+    limit = 1 << 63 if digits[0] in "+-" else 1 << 64
+    return number if -(1 << 63) <= number < limit else None
 
 
-def _float(text: str) -> tuple[str, Any]:
+def _parse_float(text: str) -> tuple[str, Any]:
     if _FLOAT.fullmatch(text):
         number = float(text)
         if abs(number) != float("inf"):
@@ -106,13 +106,13 @@ def _float(text: str) -> tuple[str, Any]:
     return "str", text
 
 
-def _binary(node: ScalarNode) -> str:
+def _decode_binary(node: ScalarNode) -> str:
     try:
         data = base64.b64decode(re.sub(r"[\r\n]", "", node.value), validate=True)
     except (binascii.Error, ValueError):
-        raise _refused(node, "the value does not fit its tag !!binary") from None
+        raise _node_error(node, "the value does not match its tag !!binary") from None
     return data.decode("utf-8", "surrogateescape")
 
 
-def _refused(node: ScalarNode, message: str) -> ConfigError:
+def _node_error(node: ScalarNode, message: str) -> ConfigError:
     return ConfigError(Problem(message, line=line(node)))

@@ -1,10 +1,10 @@
-"""Expressions that Talos takes, and ones that it refuses: each was tried on Talos's own reader."""
+"""Valid and invalid CEL expressions. Each was verified against Talos's own checker."""
 
 import pytest
 
 from talos_stacks.machinery.cel.checker import DISK, LINK, OOM_RANKING, OOM_TRIGGER, VOLUME, Context, expression_problem
 
-GOOD = [
+VALID = [
     (DISK, "disk.size > 100u * GB && !system_disk"),
     (DISK, "disk.transport == 'nvme' || disk.bus_path == \"/pci/*\""),
     (DISK, 'glob("a*", disk.model)'),
@@ -33,48 +33,48 @@ GOOD = [
     (OOM_RANKING, "memory_max.optMap(x, double(x)).orValue(1.0)"),
     (OOM_RANKING, "memory_max.hasValue() ? 0.0 : {Besteffort: 1.0}[class] * double(memory_current.orValue(0u))"),
 ]
-BAD = [
+INVALID = [
     (DISK, "disk.size > 100", "uint > int is not defined"),
     (DISK, "disk.size == 1.0", "uint == double"),
-    (DISK, "disk.foo == 'a'", "disk has no foo"),
-    (DISK, "foo", 'the name "foo" is not known'),
-    (DISK, "disk.size", "it gives uint and must give bool"),
-    (DISK, "disk", "it gives disk"),
+    (DISK, "disk.foo == 'a'", "disk has no field foo"),
+    (DISK, "foo", 'unknown identifier "foo"'),
+    (DISK, "disk.size", "must return bool, not uint"),
+    (DISK, "disk", "must return bool, not disk"),
     (DISK, "!disk.size", "! uint is not defined"),
     (DISK, "-disk.size > 1u", "- uint is not defined"),
-    (DISK, "(disk.size > 1u", '")" is missing'),
-    (DISK, "disk.size > 1u)", '")" is not expected'),
-    (DISK, "disk.size > 1u &&", '"the end" is not expected'),
-    (DISK, "disk.size > 1u and true", '"and" is not expected'),
-    (DISK, "disk.transport = 'nvme'", "cannot be read"),
-    (DISK, "glob(disk.model)", "glob is not for (string)"),
-    (DISK, "disk.serial.matches(1)", "string has no function matches(int)"),
-    (DISK, "disk.model.lowerAscii() == 'a'", "no function lowerAscii"),
-    (DISK, "disk['size'] > 1u", "disk has no items"),
+    (DISK, "(disk.size > 1u", 'expected ")" before end of expression'),
+    (DISK, "disk.size > 1u)", 'unexpected ")"'),
+    (DISK, "disk.size > 1u &&", "unexpected end of expression"),
+    (DISK, "disk.size > 1u and true", 'unexpected "and"'),
+    (DISK, "disk.transport = 'nvme'", "invalid token"),
+    (DISK, "glob(disk.model)", "glob does not accept (string)"),
+    (DISK, "disk.serial.matches(1)", "string has no method matches(int)"),
+    (DISK, "disk.model.lowerAscii() == 'a'", "unknown function lowerAscii"),
+    (DISK, "disk['size'] > 1u", "disk cannot be indexed"),
     (DISK, "disk.symlinks.filter(x, x > 1).size() > 0", "string > int"),
-    (DISK, "disk.size > 1u ? 1 : 'a'", "a choice by bool between int and string"),
-    (DISK, "disk.size ? true : false", "a choice by uint"),
-    (DISK, "disk..size", 'a name is missing after "."'),
-    (LINK, "disk.size > 1u", 'the name "disk" is not known'),
-    (OOM_RANKING, "1", "must give double"),
-    (DISK, "dyn(true)", "it gives dyn and must give bool"),
-    (DISK, "type(1)", "it gives type"),
-    (DISK, "has(true)", "has needs a field"),
-    (DISK, "disk.symlinks[0u] == 'a'", "list(string) has no items by uint"),
+    (DISK, "disk.size > 1u ? 1 : 'a'", "invalid conditional: bool ? int : string"),
+    (DISK, "disk.size ? true : false", "invalid conditional: uint ?"),
+    (DISK, "disk..size", 'expected a field name after "."'),
+    (LINK, "disk.size > 1u", 'unknown identifier "disk"'),
+    (OOM_RANKING, "1", "must return double"),
+    (DISK, "dyn(true)", "must return bool, not dyn"),
+    (DISK, "type(1)", "must return bool, not type"),
+    (DISK, "has(true)", "has() requires a field"),
+    (DISK, "disk.symlinks[0u] == 'a'", "list(string) cannot be indexed by uint"),
     (DISK, "disk.symlinks.all(x, x)", "! string is not defined"),
     (DISK, "disk.serial == null", "string == null is not defined"),
     (DISK, "9223372036854775808 == 1", "is too large"),
-    (DISK, "'\\q' == 'a'", "cannot be read"),
-    (DISK, "disk.?size.orValue(1u) == 1u", "? before a key is not known here"),
-    (LINK, "link.vlan.vlan_id == 1u", "vlan has no vlan_id"),
+    (DISK, "'\\q' == 'a'", "invalid escape sequence"),
+    (DISK, "disk.?size.orValue(1u) == 1u", "optional syntax (?) is not supported here"),
+    (LINK, "link.vlan.vlan_id == 1u", "vlan has no field vlan_id"),
 ]
 
 
-@pytest.mark.parametrize(("context", "text"), GOOD)
-def test_it_is_taken(context: Context, text: str) -> None:
+@pytest.mark.parametrize(("context", "text"), VALID)
+def test_valid_expression_is_accepted(context: Context, text: str) -> None:
     assert expression_problem(text, context) == ""
 
 
-@pytest.mark.parametrize(("context", "text", "message"), BAD)
-def test_it_is_refused_with_the_reason(context: Context, text: str, message: str) -> None:
+@pytest.mark.parametrize(("context", "text", "message"), INVALID)
+def test_invalid_expression_is_rejected_with_reason(context: Context, text: str, message: str) -> None:
     assert message in expression_problem(text, context)

@@ -1,4 +1,4 @@
-"""Texts are quoted where Talos's own writer quotes them, so that what is written here is what Talos writes."""
+"""Strings are quoted exactly as by Talos's YAML encoder."""
 
 import pytest
 
@@ -14,7 +14,7 @@ from talos_stacks.machinery.yaml.emit import scalar
         "99999:99a",
     ],
 )
-def test_these_stand_without_quotes(value: str) -> None:
+def test_unambiguous_strings_are_not_quoted(value: str) -> None:
     assert scalar(value, "    ") == value
 
 
@@ -25,14 +25,14 @@ def test_these_stand_without_quotes(value: str) -> None:
         *("99999999999999999999", "1e3", ".5", "+.inf", ".NaN", "yes", "Off", "n", "null", "~", "", "<<", "true"),
     ],
 )
-def test_these_stand_in_double_quotes_since_a_reader_would_take_them_for_something_else(value: str) -> None:
+def test_strings_that_resemble_other_types_are_double_quoted(value: str) -> None:
     assert scalar(value, "    ") == f'"{value}"'
 
 
 @pytest.mark.parametrize(
     "value", ["- a", "#a", "a #b", "a: b", "a:", "!a", "{a}", "[a]", "*a", "|", "%a", "@a", " a", "---"]
 )
-def test_these_stand_in_single_quotes_since_they_hold_signs_of_yaml(value: str) -> None:
+def test_strings_with_yaml_indicators_are_single_quoted(value: str) -> None:
     assert scalar(value, "    ") == f"'{value}'"
 
 
@@ -48,5 +48,5 @@ def test_these_stand_in_single_quotes_since_they_hold_signs_of_yaml(value: str) 
         ("\x7f\x85\U0001f600\r", '"\\x7F\\N\\U0001F600\\r"'),
     ],
 )
-def test_texts_of_several_lines_are_blocks_where_they_can_be(value: str, written: str) -> None:
+def test_multiline_strings_become_blocks_where_possible(value: str, written: str) -> None:
     assert scalar(value, "    ") == written

@@ -1,19 +1,19 @@
-"""What the parser says in its own words is told as what it is: a tab, or a line that fits nowhere."""
+"""YAML syntax errors caused by a tab or a misaligned line are reported as such."""
 
 import pytest
 
 from talos_stacks.machinery.yaml.indentation import indentation_fault
 
-MISFIT = "its indentation does not fit the line above"
+MISALIGNED = "the indentation does not match the lines above"
 
 
 @pytest.mark.parametrize(
     ("text", "line", "fault"),
     [
-        ("a:\n\tb: 1\n", 2, "it is indented with a tab, and YAML takes spaces only"),
-        ("a:\n  b: 1\n   c: 2\n", 3, MISFIT),
-        ("a:\n    b: 1\n  c: 2\n", 3, MISFIT),
-        ("a:\n  - b: 1\n   c: 2\n", 3, MISFIT),
+        ("a:\n\tb: 1\n", 2, "the line is indented with a tab, but YAML allows only spaces"),
+        ("a:\n  b: 1\n   c: 2\n", 3, MISALIGNED),
+        ("a:\n    b: 1\n  c: 2\n", 3, MISALIGNED),
+        ("a:\n  - b: 1\n   c: 2\n", 3, MISALIGNED),
         ("a:\n  - b: 1\n    c: ]\n", 3, None),
         ("a:\n  - b: 1\n  - c: ]\n", 3, None),
         ("a:\n  b: |\n    x\n   y\n  c: ]\n", 5, None),
@@ -25,5 +25,5 @@ MISFIT = "its indentation does not fit the line above"
         ("a: [\n", None, None),
     ],
 )
-def test_what_is_wrong_with_an_indentation(text: str, line: int | None, fault: str | None) -> None:
+def test_indentation_errors_are_diagnosed(text: str, line: int | None, fault: str | None) -> None:
     assert indentation_fault(text, line) == fault

@@ -1,4 +1,4 @@
-"""How text becomes values, and values text."""
+"""Loading YAML into values, and dumping them again."""
 
 from typing import Any
 
@@ -34,11 +34,11 @@ from talos_stacks.machinery.yaml.load import load
         ("!!float 5", 5.0),
     ],
 )
-def test_a_plain_scalar_means_what_talos_makes_of_it(text: str, value: Any) -> None:
+def test_plain_scalars_resolve_as_in_talos(text: str, value: Any) -> None:
     assert load(f"a: {text}") == [{"a": value}]
 
 
-# As the provider's plugin writes them where anything may stand.
+# How the Talos provider writes dates in free-form maps.
 DATES = {
     "2024-01-01": "2024-01-01T00:00:00Z",
     "2024-1-2": "2024-01-02T00:00:00Z",
@@ -58,13 +58,13 @@ TEXTS += ["2024-01-01T10:00:00", "2024-01-01T24:00:00Z", "2024-01-01T10:00:60Z",
 
 
 @pytest.mark.parametrize(("text", "written"), [*DATES.items(), *zip(TEXTS, TEXTS, strict=True)])
-def test_a_date_gets_a_time_of_day_where_it_is_one(text: str, written: str) -> None:
+def test_only_valid_dates_become_timestamps(text: str, written: str) -> None:
     (read,) = load(f"a: {text}")
     assert dump([read]) == f"a: {written}\n"
     assert load(dump([read])) == [read]
 
 
-# As the provider's plugin writes them where anything may stand.
+# How the Talos provider writes numbers in free-form maps.
 NUMBERS = {
     "1.0": "1",
     "1e3": "1000",
@@ -85,16 +85,16 @@ NUMBERS = {
 
 
 @pytest.mark.parametrize(("text", "written"), NUMBERS.items())
-def test_a_number_is_written_as_go_writes_it(text: str, written: str) -> None:
+def test_numbers_are_formatted_as_in_go(text: str, written: str) -> None:
     assert dump(load(f"a: {text}")) == f"a: {written}\n"
 
 
-def test_a_key_that_is_no_text_is_written_as_what_it_is() -> None:
+def test_non_string_keys_keep_their_type() -> None:
     text = "{2024-01-01: a, 08: b, true: c, ~: d, 1: e, 1.5: g}\n"
     assert dump(load(text)) == "2024-01-01T00:00:00Z: a\n8: b\ntrue: c\nnull: d\n1: e\n1.5: g\n"
 
 
-def test_plain_text_in_flow_style_may_begin_or_end_with_a_colon() -> None:
+def test_flow_scalar_may_start_or_end_with_colon() -> None:
     assert load("a: [::1, fd00::/8]\nb: {1:, 2: 3}\n") == [
         {"a": ["::1", "fd00::/8"], "b": {"1:": None, Verbatim("2"): 3}}
     ]
@@ -103,20 +103,20 @@ def test_plain_text_in_flow_style_may_begin_or_end_with_a_colon() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("a: 1\na: 2\n", 'line 2: the key "a" already stands at line 1'),
+        ("a: 1\na: 2\n", 'line 2: the key "a" is already defined at line 1'),
         ("a:\n\tb: 1\n", "line 2: found character that cannot start any token"),
-        ("a: [\n", "not YAML"),
+        ("a: [\n", "invalid YAML"),
         ("a: *b\n", "undefined alias"),
-        ("? [a]\n: b\n", "a key must be one value"),
-        ("a: !!int b\n", "does not fit its tag !!int"),
-        ("a: !!binary b\n", "does not fit its tag !!binary"),
-        ("a: [!!str, b]\n", r"line 1: a space is missing after the tag"),
+        ("? [a]\n: b\n", "a key must be a single value"),
+        ("a: !!int b\n", "does not match its tag !!int"),
+        ("a: !!binary b\n", "does not match its tag !!binary"),
+        ("a: [!!str, b]\n", r"line 1: missing space after the tag"),
         ('a: "\\/"\n', r"line 1: found unknown escape character"),
-        ("%YAML 1.2\n---\na: b\n", "line 1: the directive %YAML must say 1.1"),
-        ("a: \x07\n", "not YAML"),
+        ("%YAML 1.2\n---\na: b\n", "line 1: the %YAML directive must be 1.1"),
+        ("a: \x07\n", "invalid YAML"),
     ],
 )
-def test_text_that_talos_refuses_is_refused_with_its_line(text: str, message: str) -> None:
+def test_invalid_yaml_is_rejected_with_its_line(text: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         load(text)
 
@@ -138,13 +138,13 @@ BOMB = "a: &a [x, x, x, x, x, x, x, x, x, x]\n" + "".join(
     ("text", "message"),
     [
         ("a: &a [*a]\n", "nested too deeply"),
-        (BOMB, "its aliases repeat too much"),
+        (BOMB, "the document is too large after expanding its aliases"),
         ("[" * 200 + "]" * 200, "nested too deeply"),
-        ("[" * 50000, "not YAML"),
-        ("a: \ud800\n", "not YAML"),
+        ("[" * 50000, "invalid YAML"),
+        ("a: \ud800\n", "invalid YAML"),
     ],
 )
-def test_text_that_would_never_end_is_refused(text: str, message: str) -> None:
+def test_alias_bombs_and_deep_nesting_are_rejected(text: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         load(text)
 
@@ -157,14 +157,14 @@ AWKWARD = [
 
 
 @pytest.mark.parametrize("value", AWKWARD)
-def test_text_comes_back_as_it_was_in_every_reader(value: str) -> None:
+def test_strings_round_trip_in_both_parsers(value: str) -> None:
     document = {"a": {value or "k": [value, {"b": value}], "c": value}, "d": value}
     text = dump([document])
     assert load(text) == [document]
     assert pyyaml.safe_load(text) == document
 
 
-def test_numbers_and_empty_values_come_back() -> None:
+def test_numbers_and_empty_values_round_trip() -> None:
     document: dict[str, Any] = {
         "a": 1,
         "b": 1.5,
@@ -181,6 +181,6 @@ def test_numbers_and_empty_values_come_back() -> None:
 @pytest.mark.parametrize(
     "text", ["", "# nothing\n", "---\n", "a", "[]", "- a\n", "{}", "\x00", "machine: [", "kind: 5\n", "? x"]
 )
-def test_text_that_is_no_configuration_is_refused(text: str) -> None:
+def test_text_that_is_not_a_config_is_rejected(text: str) -> None:
     with pytest.raises(ConfigError):
         parse_configuration(text)
