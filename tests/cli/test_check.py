@@ -218,9 +218,9 @@ def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run
     )
     file = checkout / "secrets.yaml"
     for text, message in {
-        "cluster: [*hunter2\n": "this is not YAML (line 1)",
+        "cluster: [*hunter2\n": "is not valid YAML (line 1)",
         "cluster: {id: hunter2}\ncerts: {}\n": "secrets.importFrom: secrets.yaml cluster.secret is missing",
-        "certs: {os: {crt: hunter2}}\n": "certs.os.crt is not base64 of PEM text",
+        "certs: {os: {crt: hunter2}}\n": "certs.os.crt is not base64-encoded PEM",
     }.items():
         file.write_text(text)
         code, out, err = run("check")
@@ -247,7 +247,7 @@ def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     code, out, _ = run("check")
     assert code == 2 and len(out.splitlines()) == 3
     assert "secrets.importFrom: pki sa.key is missing or empty; copy it from /etc/kubernetes/pki" in out
-    assert "secrets.importFrom: pki ca.crt of CN=kubernetes belongs to another key" in out
+    assert "secrets.importFrom: pki ca.crt (CN=kubernetes) does not match its private key" in out
 
 
 @pytest.mark.parametrize(
@@ -345,7 +345,7 @@ def test_talos_warning_is_not_a_finding(checkout: Path, run: Run) -> None:
     assert (code, out) == (0, "lab: no findings\n")
     assert err.startswith(
         "warning: Pulumi.lab.yaml: patches/node/lab-worker-01/70-nic.yaml:1 (lab-worker-01): machine.network eth1:"
-        " cidr is deprecated: use addresses;"
+        " cidr is deprecated; use addresses;"
     )
 
 

@@ -40,7 +40,7 @@ def test_folder_is_imported_once_as_a_stack_secret(secrets: Secrets, files: Mapp
     assert code == 0 and list(secrets) == ["machineSecrets"]
     bundle = read_secrets_yaml(secrets["machineSecrets"])
     assert (bundle.etcd.key, bundle.bootstrap_token) == (files["etcd/ca.key"], TOKEN)
-    assert [line.partition(", until 20")[0] for line in out.splitlines()] == [
+    assert [line.partition(", expires 20")[0] for line in out.splitlines()] == [
         "ca.crt: CN=kubernetes",
         "front-proxy-ca.crt: CN=kubernetes",
         "etcd/ca.crt: CN=kubernetes",

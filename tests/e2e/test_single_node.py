@@ -70,7 +70,7 @@ def test_preview_rejects_invalid_secrets(single: Rehearsal, bundle: Bundle) -> N
     single.save()
     assert "2 faults; nothing was changed" in output
     assert "secrets.importFrom: wrong.yaml trustdinfo.token is missing" in output
-    assert "certs.etcd.crt of O=etcd belongs to another key than the one beside it" in output
+    assert "certs.etcd.crt (O=etcd) does not match its private key" in output
 
 
 def test_only_node_allows_ordinary_pods(single: Rehearsal) -> None:

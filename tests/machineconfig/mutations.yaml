@@ -70,7 +70,7 @@
       enabled: true
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraMount is not a key that Talos knows; did you mean
+    patches/worker/70-x.yaml:3 (w1): machine.kubelet.extraMount is an unknown key; did you mean
     "extraMounts"? [unknown-key]
   files:
     worker/70-x.yaml: |
@@ -80,7 +80,7 @@
 - rule: unknown-key
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.install.grubUseUKICmdline is known since Talos 1.12 only; remove it
+    patches/worker/70-x.yaml:3 (w1): machine.install.grubUseUKICmdline requires Talos 1.12 or later; remove it
     [unknown-key]
   files:
     worker/70-x.yaml: |
@@ -544,7 +544,7 @@
               vlans: [{vlanId: 5, $patch: delete}]
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:3 (w1): machine.files[0].pth is not a key that Talos knows; did you mean "path"?
+    patches/worker/70-x.yaml:3 (w1): machine.files[0].pth is an unknown key; did you mean "path"?
     [unknown-key]
   files:
     worker/70-x.yaml: |
@@ -564,8 +564,8 @@
               bond: {interfaces: [eth7, eth1], mode: active-backup}
 - rule: talos-refuses
   line: >-
-    patches/worker/70-x.yaml:5 (w1): UserVolumeConfig/data: provisioning.minSize or maxSize is missing: say how
-    large; fix the patch, or the stack file key that the patch reads [talos-refuses]
+    patches/worker/70-x.yaml:5 (w1): UserVolumeConfig/data: provisioning.minSize or maxSize is missing; set at least
+    one of them; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -575,8 +575,8 @@
         diskSelector: {match: system_disk}
 - rule: talos-refuses
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.network.cni.urls must be empty for none; fix the patch, or the
-    stack file key that the patch reads [talos-refuses]
+    patches/controlplane/70-x.yaml:3 (cp1): cluster.network.cni.urls must be empty if the CNI is none; fix the
+    patch, or the stack file key that the patch reads [talos-refuses]
   files:
     controlplane/70-x.yaml: |
       cluster:
@@ -666,7 +666,7 @@
           disabled: false
 - rule: talos-refuses
   line: >-
-    patches/node/w1/70-x.yaml:6 (w1): machine.network eth1: it has cidr and addresses: use addresses alone; fix
+    patches/node/w1/70-x.yaml:6 (w1): machine.network eth1: both cidr and addresses are set; use only addresses; fix
     the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     node/w1/70-x.yaml: |
@@ -853,32 +853,32 @@
           A: "{%- if node.zone %}a{% endif %}"
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:1 (w1): sysctls is not a key that Talos knows; move it under machine: [unknown-key]
+    patches/worker/70-x.yaml:1 (w1): sysctls is an unknown key; move it under machine: [unknown-key]
   files:
     worker/70-x.yaml: |
       sysctls: {vm.max_map_count: "1"}
 - rule: unknown-key
   line: >-
-    patches/worker/70-x.yaml:1 (w1): network is not a key that Talos knows; move it under machine: or cluster:
+    patches/worker/70-x.yaml:1 (w1): network is an unknown key; move it under machine: or cluster:
     [unknown-key]
   files:
     worker/70-x.yaml: |
       network: {}
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:2 (w1): is not valid YAML: it is indented with a tab, and YAML takes spaces only; fix
-    the syntax [yaml]
+    patches/worker/70-x.yaml:2 (w1): is not valid YAML: the line is indented with a tab, but YAML allows only
+    spaces; fix the syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n\tsysctls: {}\n"
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:3 (w1): is not valid YAML: its indentation does not fit the line above; fix the
+    patches/worker/70-x.yaml:3 (w1): is not valid YAML: the indentation does not match the lines above; fix the
     syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n  sysctls: {}\n   kubelet: {}\n"
 - rule: yaml
   line: >-
-    patches/worker/70-x.yaml:4 (w1): is not valid YAML: its indentation does not fit the line above; fix the
+    patches/worker/70-x.yaml:4 (w1): is not valid YAML: the indentation does not match the lines above; fix the
     syntax [yaml]
   files:
     worker/70-x.yaml: "machine:\n    sysctls:\n\n  kubelet: {}\n"
@@ -1019,9 +1019,9 @@
       name: storage-of-rack-7
 - rule: firewall-locks-out
   line: >-
-    patches/worker/70-x.yaml:3 (w1): the default action blocks operators (including talos-stacks) and cp1 from
-    the Talos API (50000/tcp), cp1 from the kubelet (10250/tcp), because no rule allows it; use the firewall section of the
-    stack file instead, or allow this traffic [firewall-locks-out]
+    patches/worker/70-x.yaml:3 (w1): the default action blocks operators (including talos-stacks) and cp1 from the
+    Talos API (50000/tcp), cp1 from the kubelet (10250/tcp), because no rule allows it; use the firewall section of
+    the stack file instead, or allow this traffic [firewall-locks-out]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1178,7 +1178,7 @@
 - rule: kubelet-setting
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: systemReserved must be a map with values of text;
+    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: systemReserved must be a map of strings;
     fix the value [kubelet-setting]
   files:
     worker/70-x.yaml: |
@@ -1189,8 +1189,8 @@
 - rule: kubelet-setting
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: shutdownGracePeriod must be a text such as 30s;
-    fix the value [kubelet-setting]
+    patches/worker/70-x.yaml:4 (w1): the kubelet will not start: shutdownGracePeriod must be a duration string such
+    as 30s; fix the value [kubelet-setting]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1425,8 +1425,8 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:4 (w1): RegistryTLSConfig/registry.example.net: ca is no certificate: its PEM header
-    must be CERTIFICATE; fix the patch, or the stack file key that the patch reads [talos-refuses]
+    patches/worker/70-x.yaml:4 (w1): RegistryTLSConfig/registry.example.net: ca is not a valid certificate: its PEM
+    header must be CERTIFICATE; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
       apiVersion: v1alpha1
@@ -1436,7 +1436,7 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/all/70-x.yaml:3 (cp1, w1): ImageCacheConfig: machine.features.imageCache is set too: take it out; fix
+    patches/all/70-x.yaml:3 (cp1, w1): ImageCacheConfig: machine.features.imageCache is also set; remove it; fix
     the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     all/70-x.yaml: |
@@ -1534,7 +1534,7 @@
 - rule: talos-refuses
   stack: contract-1.14
   line: >-
-    patches/worker/70-x.yaml:3 (w1): KubeNodeConfig: annotations: "owner of it" is not a name of 1 to 63 letters,
+    patches/worker/70-x.yaml:3 (w1): KubeNodeConfig: annotations: "owner of it" must have a name of 1 to 63 letters,
     digits, -, _ and .; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
@@ -1554,8 +1554,8 @@
       hostnames: [nas.example.net]
 - rule: talos-refuses
   line: >-
-    patches/worker/70-x.yaml.j2:7 (w1): machine.network wg0: wireguard: peers[0].publicKey is not base64 of 32
-    bytes; fix the patch, or the stack file key that the patch reads [talos-refuses]
+    patches/worker/70-x.yaml.j2:7 (w1): machine.network wg0: wireguard: peers[0].publicKey must be 32 bytes encoded
+    in base64; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml.j2: |
       machine:
@@ -1568,7 +1568,7 @@
 - rule: talos-refuses
   stack: without-discovery
   line: >-
-    patches/worker/70-x.yaml:3 (w1): KubeSpan needs a DiscoveryServiceConfig; fix the patch, or the stack file key
+    patches/worker/70-x.yaml:3 (w1): KubeSpan requires a DiscoveryServiceConfig; fix the patch, or the stack file key
     that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
@@ -1901,7 +1901,7 @@
               - {key: b, effect: NoSchedul}
 - rule: registered-taint
   line: >-
-    patches/worker/70-x.yaml:4 (w1): the kubelet cannot register the node: taint key a=b:NoSchedule is not a name
+    patches/worker/70-x.yaml:4 (w1): the kubelet cannot register the node: taint key a=b:NoSchedule must have a name
     of 1 to 63 letters, digits, -, _ and .; fix the key [registered-taint]
   files:
     worker/70-x.yaml: |
@@ -1931,7 +1931,7 @@
           example.net/zone: "{{ node.zone }}"
 - rule: talos-refuses
   line: >-
-    patches/worker/70-x.yaml:7 (w1): UserVolumeConfig/data: provisioning.diskSelector.match: disk has no serail
+    patches/worker/70-x.yaml:7 (w1): UserVolumeConfig/data: provisioning.diskSelector.match: disk has no field serail
     in: disk.serail == 'a'; fix the patch, or the stack file key that the patch reads [talos-refuses]
   files:
     worker/70-x.yaml: |
@@ -2083,7 +2083,7 @@
           a/b/c: {{ secret("rack") }}
 - rule: registered-taint
   line: >-
-    patches/worker/70-x.yaml:5 (w1): the kubelet cannot register the node: taint key "a b" is not a name of 1 to
+    patches/worker/70-x.yaml:5 (w1): the kubelet cannot register the node: taint key "a b" must have a name of 1 to
     63 letters, digits, -, _ and .; fix the key [registered-taint]
   files:
     worker/70-x.yaml: |
@@ -2246,7 +2246,7 @@
 - rule: cannot-be-merged
   stack: contract-1.11
   line: >-
-    patches/worker/70-x.yaml (w1): machine.kubelet.foo is not a key that Talos knows; fix the patch
+    patches/worker/70-x.yaml (w1): machine.kubelet.foo is an unknown key; fix the patch
     [cannot-be-merged]
   files:
     worker/70-x.yaml: |

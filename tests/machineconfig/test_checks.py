@@ -54,10 +54,10 @@ def test_built_in_patches_have_no_findings(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "finding"),
     [
-        ("machine:\n\tenv: {}\n", "2 (cp1, w1): is not valid YAML: it is indented with a tab"),
+        ("machine:\n\tenv: {}\n", "2 (cp1, w1): is not valid YAML: the line is indented with a tab"),
         ("- a\n", "1 (cp1, w1): is not a mapping"),
         ("apiVersion: v1alpha1\n", "1 (cp1, w1): has an apiVersion but no kind"),
-        ("a: &x\n  b: *x\n", "1 (cp1, w1): is not valid YAML: it is nested too deeply"),
+        ("a: &x\n  b: *x\n", "1 (cp1, w1): is not valid YAML: the document is nested too deeply"),
     ],
 )
 def test_unreadable_patch_is_rejected(tmp_path: Path, text: str, finding: str) -> None:

@@ -54,7 +54,7 @@ def test_duplicate_interface_hides_no_other_error(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth1}, {interface: eth1, mtu: 1500}, {mtu: 9000}]}}\n"
     first, second = errors(tmp_path, text)
     assert first.endswith("[interface-twice]")
-    assert "an interface needs either interface or deviceSelector" in second
+    assert "set either interface or deviceSelector" in second
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_duplicate_interface_hides_no_other_error(tmp_path: Path) -> None:
 def test_undecodable_value_hides_no_other_error(text: str, tmp_path: Path) -> None:
     first, second = errors(tmp_path, text)
     assert first.startswith("3 (w1): ")
-    assert second.startswith('2 (w1): machine.nodeLabels: "b c" is not a value')
+    assert second.startswith('2 (w1): machine.nodeLabels: "b c" must be at most 63 letters')
 
 
 def test_undecodable_value_and_newer_kind_are_both_reported(tmp_path: Path) -> None:
@@ -91,7 +91,7 @@ def test_undecodable_final_config_points_at_the_patch(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml": "machine:\n  install: {grubUseUKICmdline: true}\n"}
     waiver = {"check": "unknown-key", "reason": "x"}
     assert faults(tmp_path, files, versions=OLD, waivers=[waiver]) == (
-        "patches/worker/70-x.yaml:2 (w1): machine.install.grubUseUKICmdline is known since Talos 1.12 only; fix"
+        "patches/worker/70-x.yaml:2 (w1): machine.install.grubUseUKICmdline requires Talos 1.12 or later; fix"
         " the patch, or the stack file key that the patch reads [cannot-be-merged]",
     )
 

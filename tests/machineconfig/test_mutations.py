@@ -130,7 +130,7 @@ def test_oversized_user_data_is_rejected_with_largest_keys(tmp_path: Path, monke
 
 
 CIDR = {"node/w1/70-x.yaml": "machine: {network: {interfaces: [{interface: eth1, cidr: 10.9.0.1/24}]}}\n"}
-WARNING = "patches/node/w1/70-x.yaml:1 (w1): machine.network eth1: cidr is deprecated: use addresses; fix the patch"
+WARNING = "patches/node/w1/70-x.yaml:1 (w1): machine.network eth1: cidr is deprecated; use addresses; fix the patch"
 
 
 def warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
@@ -359,7 +359,7 @@ def test_waived_override_is_still_validated_by_talos(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml": "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.20.0'}}\n"}
     waiver = {"check": "topology-owned", "reason": "x"}
     (line,) = faults(tmp_path, files, waivers=[waiver])
-    assert "machine.kubelet.image: Talos 1.13 runs Kubernetes 1.31 to 1.36, not 1.20;" in line
+    assert "machine.kubelet.image: Talos 1.13 supports Kubernetes 1.31 to 1.36, not 1.20;" in line
 
 
 def test_password_in_an_overriding_url_is_hidden(tmp_path: Path) -> None:

@@ -188,7 +188,7 @@ FINDINGS = [
     ('apiVersion: v1alpha1\nkind: {{ secret("a") }}\n', "unknown document kind <secret a>; "),
     (
         'machine:\n  env: {A: {{ secret("a") }}}\n  sysctl: {}\n',
-        ':3 (cp1): machine.sysctl is not a key that Talos knows; did you mean "sysctls"?',
+        ':3 (cp1): machine.sysctl is an unknown key; did you mean "sysctls"?',
     ),
     ('machine:\n  env: {A: {{ secret("a") }}}\n  {{ secret("a") }}: {}\n', "<secret a>"),
     ('machine:\n  env: {A: {{ secret("a") }}}\n  time: {bootTimeout: soon}\n', "not soon"),

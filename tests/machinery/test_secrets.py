@@ -131,7 +131,7 @@ def test_secrets_file_round_trips(bundle: Bundle) -> None:
     ("path", "value", "message"),
     [
         (("cluster", "id"), None, "cluster.id is missing"),
-        (("cluster", "secret"), 5, "cluster.secret must be a string"),
+        (("cluster", "secret"), 5, "cluster.secret must be a quoted string"),
         (("secrets", "bootstraptoken"), "", "secrets.bootstraptoken is missing"),
         (("secrets", "secretboxencryptionsecret"), None, "exactly one of secrets.secretboxencryptionsecret"),
         (("secrets", "aescbcencryptionsecret"), "x", "exactly one of secrets.secretboxencryptionsecret"),

@@ -14,7 +14,7 @@ def document(kind: str, text: str) -> str:
 
 
 CONTROL_PLANE = [
-    ("cluster: {controlPlane: {endpoint: 'https://a:0'}}", "cluster.controlPlane.endpoint is wrong"),
+    ("cluster: {controlPlane: {endpoint: 'https://a:0'}}", "cluster.controlPlane.endpoint is invalid"),
     ("cluster: {controlPlane: {$patch: delete}}", "cluster.controlPlane.endpoint is missing"),
     ("cluster: {network: {dnsDomain: 'a b'}}", '"a b" is not a valid DNS name'),
     ("cluster: {network: {cni: {name: calico}}}", '"calico" must be one of flannel, custom, none'),

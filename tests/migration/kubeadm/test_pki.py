@@ -82,28 +82,28 @@ def encrypted(key: str) -> str:
 WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
     "a chain": (
         lambda good: {"ca.crt": good["ca.crt"] + good["etcd/ca.crt"]},
-        "ca.crt holds 2 certificates; Talos takes one CA that signed itself, and no chain",
+        "ca.crt contains 2 certificates, but Talos requires one self-signed CA and no chain",
     ),
     "expired yesterday": (
         lambda _: ca(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1)),
-        "ca.crt of CN=kubernetes ended on",
+        "ca.crt (CN=kubernetes) expired on",
     ),
     "the key of another CA": (
         lambda good: {"ca.key": good["etcd/ca.key"]},
-        "ca.crt of CN=kubernetes belongs to another key than the one beside it",
+        "ca.crt (CN=kubernetes) does not match its private key",
     ),
     "an external CA": (
         lambda _: {"ca.key": ""},
         "ca.key is missing or empty; copy it from /etc/kubernetes/pki on a control plane node or from your external CA",
     ),
-    "no CA": (lambda _: ca(is_ca=False), "ca.crt of CN=kubernetes is not that of a CA"),
+    "no CA": (lambda _: ca(is_ca=False), "ca.crt (CN=kubernetes) is not a CA certificate"),
     "an intermediate": (
         lambda _: ca(issuer=ec.generate_private_key(ec.SECP256R1())),
-        "ca.crt of CN=kubernetes was signed by another CA",
+        "ca.crt (CN=kubernetes) is an intermediate CA",
     ),
     "a weak key": (
         lambda _: ca(key=rsa.generate_private_key(65537, 1024)),
-        "ca.key is an RSA key of 1024 bits; 2048 are the least",
+        "ca.key is a 1024-bit RSA key, and the minimum is 2048",
     ),
     "an encrypted key": (
         lambda good: {"front-proxy-ca.key": encrypted(good["front-proxy-ca.key"])},
@@ -123,7 +123,7 @@ WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
     ),
     "sa.pub that is cut off": (
         lambda good: {"sa.pub": "-----BEGIN PUBLIC KEY-----\nMIIB\n-----END PUBLIC KEY-----\n"},
-        "sa.pub has a public key that cannot be read",
+        "sa.pub has a public key that cannot be parsed",
     ),
 }
 
@@ -146,7 +146,7 @@ def test_missing_etcd_ca_is_rejected(good: Files) -> None:
 
 def test_malformed_or_empty_token_is_rejected(good: Files) -> None:
     (message,) = import_errors(good, "ABCDEF.0123456789abcdef")
-    assert message.startswith("the bootstrap token is no bootstrap token: six characters, a dot and sixteen more")
+    assert message.startswith("the bootstrap token is not a valid bootstrap token: expected 6 characters, a dot and 16")
     (message,) = import_errors(good, "\n")
     assert message.startswith(
         "the bootstrap token is missing; create one on a control plane node: `kubeadm token create"
@@ -166,13 +166,13 @@ def test_all_pki_errors_are_reported_at_once(good: Files) -> None:
 def test_ca_expiring_within_a_year_gives_warning(good: Files) -> None:
     end = NOW + timedelta(days=20)
     (warning,) = import_pki({**good, **ca(end=end)}, TOKEN).warnings
-    assert warning.message == f"ca.crt ends on {end:%Y-%m-%d}, within a year"
+    assert warning.message == f"ca.crt expires on {end:%Y-%m-%d}, within a year"
 
 
 def test_ca_shared_by_etcd_and_kubernetes_gives_warning(good: Files) -> None:
     shared = {**good, "etcd/ca.crt": good["ca.crt"], "etcd/ca.key": good["ca.key"]}
     (warning,) = import_pki(shared, TOKEN).warnings
-    assert warning.message == "etcd/ca.crt is the CA of ca.crt too: each lets in the clients of the other"
+    assert warning.message == "etcd/ca.crt is the same CA as ca.crt, so each service trusts the other's clients"
 
 
 def test_pkcs8_service_account_key_is_converted(good: Files) -> None:
