@@ -221,7 +221,7 @@ def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeco
     environment = os.environ | {"LAB_HOME": str(cluster.run.home)}
     result = subprocess.run(command, cwd=CHECKOUT, env=environment, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
-    assert canary.startswith("canary: the namespace kube-system was made at ") and canary in result.stdout
+    assert canary.startswith("canary: the namespace kube-system was created at ") and canary in result.stdout
     assert cluster.journal("etcd-restored") and cluster.journal("violation") == []
     assert not list(cluster.run.home.glob(".*.snapshot")), "the decrypted snapshot must be deleted"
     cluster.down()  # Its API servers would take CPU from the next test.
