@@ -1,4 +1,4 @@
-"""Every patch in docs/recipes.md passes the checks and Talos's own validation without warnings."""
+"""Every patch in docs/how-to/patch-recipes.md passes the checks and Talos's own validation without warnings."""
 
 import base64
 import re
@@ -27,7 +27,7 @@ from tests.machineconfig.stacks import (
 )
 from tests.oracle.library import ask
 
-PAGE = PATCHES.parent / "docs" / "recipes.md"
+PAGE = PATCHES.parent / "docs" / "how-to" / "patch-recipes.md"
 _BLOCK = re.compile(r"```yaml\n(.*?)```", re.DOTALL)
 _HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
 _VERSIONS = {"v1.11": OLD, "v1.13": raw()["versions"], "v1.14": IN_DOCUMENTS}
